@@ -5,8 +5,8 @@
 import { hasCode, isDown, QuorateError, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
-import { ClusterServer } from '../cluster/cluster-server.ts';
-import type { BucketView } from '../cluster/messages/view.ts';
+import { ClusterServer } from '../membership/cluster-server.ts';
+import type { BucketView } from '../membership/view.ts';
 import { givenUp } from '../cluster/record/hang.ts';
 import { StateError } from '../errors.ts';
 import { CLUSTER } from '../server/cast.ts';

@@ -16,7 +16,7 @@ import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Ballot, Config } from '../paxos/messages.ts';
 import { assertVersion, type Addressee } from './wire.ts';
 import { isCount, readConfig } from './config-terms.ts';
-import { fieldsOf, malformed, readAll, readBallot, readList, writeBallot, writeList } from './fields.ts';
+import { fieldsOf, malformed, readAll, readBallot, readList, writeBallot, writeList } from '../storage/fields.ts';
 
 const BEAT: Atom = nameAtom('beat');
 const BEATEN: Atom = nameAtom('beaten');

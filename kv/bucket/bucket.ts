@@ -23,7 +23,7 @@ import {
   type Self,
 } from '../../runtime/index.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName } from '../cluster/messages/view.ts';
+import { acceptorName } from '../membership/view.ts';
 import { destroyKept } from './acceptor/take-boot.ts';
 import { storageOfNode } from './attach.ts';
 import { hashOf } from './redis/client.ts';

@@ -6,7 +6,7 @@
  */
 import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
-import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
+import { acceptorName, learnerName, proposerName, standInName } from '../membership/view.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
 import {
   ABSENT,

@@ -3,20 +3,20 @@ import type { Self, TimerHandle } from '../../runtime/index.ts';
 import { messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
-import { acceptorName, proposerName } from '../cluster/messages/view.ts';
+import { acceptorName, proposerName } from '../membership/view.ts';
 import { decodeKey } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import { joined } from '../paxos/entries.ts';
-import type { Ballot, Cell, Config, Entry, Incarnation, Key, NodeName } from '../paxos/messages.ts';
-import { choice, quorumSize, sameIncarnation } from '../paxos/quorum.ts';
+import type { Ballot, Cell, Config, Entry, Member, Key, NodeName } from '../paxos/messages.ts';
+import { choice, quorumSize, sameMember } from '../paxos/quorum.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { readiness, tryCall } from './readiness.ts';
 import type { Selector } from './selector.ts';
 import type { Names } from './context.ts';
-import { SHARDS, shardAt } from './memory/sealed-table.ts';
+import { SHARDS, shardAt } from '../storage/keys/snapshot.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
 import { tellTrouble } from '../server/cast.ts';
@@ -127,7 +127,7 @@ async function despiteStalls<T>(
 }
 
 function isByQuorum(asked: Asked | null): boolean {
-  return asked !== null && asked.parts.filter(([, part]) => part !== null).length >= quorumSize(asked.config.seats);
+  return asked !== null && asked.parts.filter(([, part]) => part !== null).length >= quorumSize(asked.config.size);
 }
 
 /** Those who are there are waited for, as by a read: after each change of the members none votes for a moment. */
@@ -141,7 +141,7 @@ async function askQuorum(
     const asked = await askAll();
     if (asked === null) return null;
     const parts = asked.parts.flatMap(([, part]) => (part === null ? [] : [part]));
-    const quorum = quorumSize(asked.config.seats);
+    const quorum = quorumSize(asked.config.size);
     if (parts.length >= quorum) return joinParts(parts, asked.config, isAgain);
     if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
@@ -216,7 +216,7 @@ export async function isUnchanged(at: Scheduler, bucket: string, key: Key, chang
   if (asked === null) return false;
   const cells = asked.parts.map(([, part]) => part?.entries[0]?.[1].cell);
   const same = cells.filter((cell) => cell?.live === true && sameBallot(newestChange(cell), change));
-  return same.length >= quorumSize(asked.config.seats);
+  return same.length >= quorumSize(asked.config.size);
 }
 
 /** Null: it is not connected, does not answer, or does not vote. */
@@ -242,9 +242,9 @@ async function askMembers(
   const config = view?.configs.at(-1);
   if (!view || config === undefined) return null;
   let idleCount = 0;
-  const askMember = async (member: Incarnation): Promise<Said> => {
+  const askMember = async (member: Member): Promise<Said> => {
     const { name } = member;
-    if (!view.present.some((p) => sameIncarnation(p, member))) return [name, null];
+    if (!view.present.some((p) => sameMember(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
     const answer = await tryCall(at, async (self) => {
       if (view.isForeign !== true || selector?.kind !== 'key') {
@@ -259,7 +259,7 @@ async function askMembers(
     });
     return [name, answer === null ? null : partOrNone(at, bucket, name, () => readPart(answer, from, selector))];
   };
-  const enough = isOfAll ? Infinity : quorumSize(config.seats);
+  const enough = isOfAll ? Infinity : quorumSize(config.size);
   const parts = await allOrEnough(at, config.members.map(askMember), enough);
   return { config, parts, idleCount };
 }

@@ -3,9 +3,9 @@
  * registers its part when it starts, and the part is null again after the process has exited.
  */
 import type { Env } from '../../runtime/index.ts';
-import type { BucketView } from '../cluster/messages/view.ts';
+import type { BucketView } from '../membership/view.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
-import type { Cell, Key, RecordId, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
+import type { Cell, Key, MemberId, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import type { Operation } from '../paxos/operation.ts';
 import type { Proposer } from '../paxos/proposer-state.ts';
 import { createTable, SWEEP_TIMES, type SweepTimes, type Table } from './table.ts';
@@ -76,7 +76,7 @@ export interface ForeignMembers {
   /** `places` has the bits of the members that are asked. */
   send(places: number, message: RegisterRequest): void;
   /** What a member holds for a key, as `writePart` has it. Null: it does not answer. */
-  held(member: RecordId, key: Key): Promise<Uint8Array | null>;
+  held(member: MemberId, key: Key): Promise<Uint8Array | null>;
   /**
    * Some of the selected keys (null: of all), ended ones among them, and one or the other twice. `after` is `next` of
    * those before, or empty. Null: too few members answer.

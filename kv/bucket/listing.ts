@@ -4,10 +4,10 @@ import { afterTurn } from '../../runtime/internal.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
-import { readEntries, writeEntry } from './entry-fields.ts';
-import { fieldsOf, malformed, readAll, readCount, writeCount } from './fields.ts';
+import { readEntries, writeEntry } from '../storage/entry-fields.ts';
+import { fieldsOf, malformed, readAll, readCount, writeCount } from '../storage/fields.ts';
 import { bodyOf, commonPart, selectsOf, type Selector } from './selector.ts';
-import { assertEntry } from './storable.ts';
+import { assertEntry } from '../storage/storable.ts';
 
 /** Whole shards, and which comes after them. */
 export interface KeysPart {
@@ -38,7 +38,7 @@ export function isDisputed(newest: Choice, held: readonly Holding[], config: Con
     return true;
   const alike = held.filter(({ cell }) => (cell?.live === true) === newest.cell.live).length;
   if (alike === held.length && !newest.fast) return false;
-  return !knownChosen(newest, held, config) || (!isAgain && alike < quorumSize(config.seats));
+  return !knownChosen(newest, held, config) || (!isAgain && alike < quorumSize(config.size));
 }
 
 /** A part of a large table is thousands of entries: so many of them are looked at in one turn. */

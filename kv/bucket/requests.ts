@@ -31,7 +31,7 @@ import {
   writeGuard,
   writeLifetime,
   writeText,
-} from './fields.ts';
+} from '../storage/fields.ts';
 
 interface Asked {
   readonly key: string;

@@ -2,7 +2,7 @@
 import { hasCode, type Env, type Pid, type Self } from '../../runtime/index.ts';
 import { sleep } from '../../runtime/internal.ts';
 import { StartError, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName, learnerName, proposerName } from '../cluster/messages/view.ts';
+import { acceptorName, learnerName, proposerName } from '../membership/view.ts';
 import { markInternal } from '../server/processes.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { createBucketContext, type BucketContext, type ForeignMembers } from './context.ts';

@@ -25,11 +25,11 @@ import {
 import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../paxos/hash.ts';
-import type { Ballot, Cell, Incarnation, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
-import { SEATS_MAX } from '../paxos/quorum.ts';
+import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
+import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { PROTOCOL_VERSION } from '../cluster/messages/system-messages.ts';
 import { isCount, readConfig } from './config-terms.ts';
-import { readHolding, writeHolding } from './entry-fields.ts';
+import { readHolding, writeHolding } from '../storage/entry-fields.ts';
 import {
   FieldReader,
   malformed,
@@ -50,8 +50,8 @@ import {
   writeList,
   writeObservation,
   writeText,
-} from './fields.ts';
-import { assertCell } from './storable.ts';
+} from '../storage/fields.ts';
+import { assertCell } from '../storage/storable.ts';
 
 /** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */
 export const REQUESTS_MAX = 64;
@@ -83,7 +83,7 @@ const BEHIND = 7;
 const INACTIVE = 8;
 
 /** One small number for the very incarnation that requests are meant for. */
-export function sealOf(cluster: string, bucket: string, { name, id, boot }: Incarnation): number {
+export function sealOf(cluster: string, bucket: string, { name, id, boot }: Member): number {
   return hashText([cluster, bucket, name, id, boot].join('\n')) >>> 1;
 }
 
@@ -154,7 +154,7 @@ export function readReplyTerm(term: unknown, clock: number): ReplyBatch | null {
   const [, , ticket, place, epoch, theirs, bytes] = term;
   const roundMax = roundMaxOf(clock);
   const isPlace =
-    term.length === 7 && typeof place === 'number' && Number.isInteger(place) && place >= -1 && place < SEATS_MAX;
+    term.length === 7 && typeof place === 'number' && Number.isInteger(place) && place >= -1 && place < VOTERS_MAX;
   if (
     !isPlace ||
     !isCount(ticket) ||

@@ -1,8 +1,8 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
 import { realEnv } from '../../runtime/index.ts';
-import { counted } from '../cluster/list-names.ts';
+import { counted } from '../server/list-names.ts';
 import type { Request } from '../cluster/state.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import type { ClusterStatus } from '../membership/status.ts';
 import { atAnyMember, demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { AskCommand, ReplaceCommand } from './commands.ts';

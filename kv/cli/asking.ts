@@ -14,11 +14,11 @@ import {
 } from '../../runtime/index.ts';
 import { hostname } from 'node:os';
 import { CallError } from '../../supervisors/index.ts';
-import { ClusterServer } from '../cluster/cluster-server.ts';
-import { list } from '../cluster/list-names.ts';
-import { randomId } from '../cluster/random-id.ts';
+import { ClusterServer } from '../membership/cluster-server.ts';
+import { list } from '../server/list-names.ts';
+import { randomId } from '../server/random-id.ts';
 import type { Request } from '../cluster/state.ts';
-import { membersIn, type ClusterStatus } from '../cluster/status.ts';
+import { membersIn, type ClusterStatus } from '../membership/status.ts';
 import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { givenCookie, keptCookie } from './cookie.ts';

@@ -19,7 +19,7 @@ import {
 import { dirname, isAbsolute, join, sep } from 'node:path';
 import { showFileError, showPath } from '../../runtime/internal.ts';
 import { hasCode, type Env } from '../../runtime/index.ts';
-import { randomId } from '../cluster/random-id.ts';
+import { randomId } from '../server/random-id.ts';
 import { readVariable } from '../node/settings.ts';
 import { CommandError } from './exit-codes.ts';
 import { explainFolder } from './local-state.ts';

@@ -6,7 +6,7 @@ import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
 import { runProcess, sleep } from '../../runtime/internal.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import type { ClusterStatus } from '../membership/status.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkLockTimes, type LockTimes } from '../locks/times.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';

@@ -8,7 +8,7 @@ import * as runtime from '../../runtime/index.ts';
 import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
 import * as kv from '../index.ts';
-import { checkClusterOptions } from '../cluster/options.ts';
+import { checkClusterOptions } from '../membership/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
 import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';

@@ -6,9 +6,9 @@ import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/index.ts';
-import { assertDataDir } from '../cluster/options.ts';
+import { assertDataDir } from '../membership/options.ts';
 import { ownerOf, remedyOf } from '../cluster/record/record-file.ts';
-import { userDataDirectory } from '../cluster/record/data-directory.ts';
+import { userDataDirectory } from '../storage/default-directory.ts';
 import { makeFolder } from '../../runtime/internal.ts';
 import { CommandError } from './exit-codes.ts';
 

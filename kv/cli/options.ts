@@ -3,7 +3,7 @@
  * without starting anything is checked here, so that no work begins on a wrong argument.
  */
 import { parseArgs } from 'node:util';
-import { SEATS_MAX } from '../paxos/quorum.ts';
+import { VOTERS_MAX } from '../paxos/quorum.ts';
 import type {
   AskCommand,
   AskedNode,
@@ -94,7 +94,7 @@ export const OPTIONS: readonly OptionRow[] = [
     value: 'N',
     help: 'how many nodes the cluster is meant to have (default: 3)',
     commands: ['node'],
-    check: whole(1, SEATS_MAX),
+    check: whole(1, VOTERS_MAX),
   },
   {
     name: 'founders',
@@ -368,7 +368,7 @@ function parseAsk(command: AskCommand['command'], rest: readonly string[], value
       refuseMore(command, rest);
       return { command, ...asked };
     case 'resize': {
-      const problem = whole(1, SEATS_MAX)(first);
+      const problem = whole(1, VOTERS_MAX)(first);
       if (problem !== undefined) return refuse(`the size for resize ${problem}, not ${JSON.stringify(first)}`);
       refuseMore(command, rest.slice(1));
       return { command, ...asked, clusterSize: Number(first), waitMs };

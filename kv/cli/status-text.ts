@@ -1,5 +1,5 @@
 /** The status of a cluster as lines of text. */
-import { counted } from '../cluster/list-names.ts';
+import { counted } from '../server/list-names.ts';
 import {
   explainStuck,
   isAnswered,
@@ -7,7 +7,7 @@ import {
   type BucketStatus,
   type ClusterStatus,
   type ConfigStatus,
-} from '../cluster/status.ts';
+} from '../membership/status.ts';
 
 /** `cuts`: what other members say of their connections. */
 export function describeStatus(status: ClusterStatus, cuts: readonly string[] = []): string[] {

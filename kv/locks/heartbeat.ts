@@ -7,12 +7,12 @@ import type { Atom, Pid, Self, TimerHandle } from '../../runtime/index.ts';
 import { nameAtom, pidThread, tuple2 } from '../../runtime/internal.ts';
 import { beatTerm, movedTerm, vouches, type Beaten, type Moved } from '../bucket/beats.ts';
 import type { Needs } from '../bucket/context.ts';
-import { hasMember, stepRefusal } from '../cluster/config.ts';
-import { acceptorName, type BucketView } from '../cluster/messages/view.ts';
+import { hasMember, stepRefusal } from '../membership/config.ts';
+import { acceptorName, type BucketView } from '../membership/view.ts';
 import { createTicket, sealOf, type FarMember } from '../bucket/wire.ts';
-import type { Ballot, Config, Incarnation } from '../paxos/messages.ts';
+import type { Ballot, Config, Member } from '../paxos/messages.ts';
 import { sameBallot } from '../paxos/ballot.ts';
-import { sameIncarnation } from '../paxos/quorum.ts';
+import { sameMember } from '../paxos/quorum.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { ALL, holdTerm, LOCK_SERVER } from './messages.ts';
 import { Pulse, type Beating } from './pulse.ts';
@@ -35,7 +35,7 @@ export interface Beaters {
 }
 
 interface Member extends FarMember {
-  readonly incarnation: Incarnation;
+  readonly incarnation: Member;
   isPresent: boolean;
   /** How many observations it has told, and the last of them. */
   known: number;
@@ -172,8 +172,8 @@ export class Heartbeat {
     this.#beat = this.#shared.env.setTimer(0, this.#onTime, true);
   }
 
-  #isPresent(member: Incarnation): boolean {
-    return this.#view?.present.some((one) => sameIncarnation(one, member)) === true;
+  #isPresent(member: Member): boolean {
+    return this.#view?.present.some((one) => sameMember(one, member)) === true;
   }
 
   /** One that began anew may be among those that this node has missed. */
@@ -333,7 +333,7 @@ export class Heartbeat {
     }
   }
 
-  #memberOf({ cluster }: Config, incarnation: Incarnation): Member {
+  #memberOf({ cluster }: Config, incarnation: Member): Member {
     const { bucket, env } = this.#shared;
     const to = tuple2(nameAtom(acceptorName(bucket)), nameAtom(incarnation.name));
     const seal = sealOf(cluster, bucket, incarnation);

@@ -11,7 +11,7 @@ import { isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
 import { takeOrDrop } from '../server/cast.ts';
 import { takePart, type BucketContext } from '../bucket/context.ts';
 import { isViewCast } from '../cluster/messages/call-shapes.ts';
-import type { ViewCast } from '../cluster/messages/view.ts';
+import type { ViewCast } from '../membership/view.ts';
 import { isFlag, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { Holds } from './holds.ts';

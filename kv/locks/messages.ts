@@ -10,8 +10,8 @@
  */
 import { isTagged, tuple, type Atom, type Pid } from '../../runtime/index.ts';
 import { nameAtom, tuple3 } from '../../runtime/internal.ts';
-import { assertKey } from '../bucket/storable.ts';
-import { fieldsOf, readAll, readTicket, writeTicket } from '../bucket/fields.ts';
+import { assertKey } from '../storage/storable.ts';
+import { fieldsOf, readAll, readTicket, writeTicket } from '../storage/fields.ts';
 import type { Key, Ticket } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { isCount, isFlag, isPid, isText, union, type Shape } from '../server/shape.ts';

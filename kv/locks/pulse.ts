@@ -3,7 +3,7 @@
  * answered them. As long as a quorum heard it at some moment, no quorum can have given it up before that moment and the
  * takeover time.
  */
-import type { Config, Incarnation, Ticket } from '../paxos/messages.ts';
+import type { Config, Member, Ticket } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 
 /** Anything whose life hangs on the beats. */
@@ -74,7 +74,7 @@ export class Pulse {
   }
 
   /** That member has given it up: what it answered before counts for the last time. */
-  doubted(one: Beating, member: Incarnation, nowMs: number): void {
+  doubted(one: Beating, member: Member, nowMs: number): void {
     one.sinceMs = this.baseOf(one, nowMs);
     one.doubters ??= new Set();
     one.doubters.add(nameOf(member));
@@ -99,11 +99,11 @@ export class Pulse {
       return place === this.#ownPlace ? nowMs : (this.#heardMs[place] as number);
     });
     times.sort((a, b) => b - a);
-    const heardMs = times[quorumSize(config.seats) - 1] ?? -Infinity;
+    const heardMs = times[quorumSize(config.size) - 1] ?? -Infinity;
     return doubters === null ? Math.max(this.#leastMs, heardMs) : heardMs;
   }
 }
 
-function nameOf({ id, boot }: Incarnation): string {
+function nameOf({ id, boot }: Member): string {
   return `${id} ${boot}`;
 }

@@ -23,20 +23,20 @@ import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { clusterChild, openStorage } from './cluster-tree.ts';
 import type { ClusterNews } from '../cluster/calls.ts';
 import { createKept } from '../cluster/cluster-args.ts';
-import { ClusterServer } from '../cluster/cluster-server.ts';
+import { ClusterServer } from '../membership/cluster-server.ts';
 import { isId } from '../cluster/messages/system-shape.ts';
 import {
   checkClusterOptions,
   isDialable,
   type CheckedClusterOptions,
   type ClusterOptions,
-} from '../cluster/options.ts';
-import { randomId } from '../cluster/random-id.ts';
+} from '../membership/options.ts';
+import { randomId } from '../server/random-id.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Request } from '../cluster/state.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import type { ClusterStatus } from '../membership/status.ts';
 import { aborted } from '../errors.ts';
-import { SEATS_MAX } from '../paxos/quorum.ts';
+import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { asListener } from '../server/as-listener.ts';
 import { markInternal } from '../server/processes.ts';
@@ -176,16 +176,16 @@ async function saidSo<T>(ask: (self: Self) => Promise<T>): Promise<T> {
 
 /** @throws `badarg` */
 function checkNames(operation: string, argument: string, names: unknown): void {
-  if (Array.isArray(names) && names.length > SEATS_MAX)
-    throw nodeError('too_many_members', { operation, argument, count: names.length, limit: SEATS_MAX });
+  if (Array.isArray(names) && names.length > VOTERS_MAX)
+    throw nodeError('too_many_members', { operation, argument, count: names.length, limit: VOTERS_MAX });
   if (Array.isArray(names) && names.every(isDialable)) return;
   throw invalidArgument(operation, argument, "node names such as 'n1@127.0.0.1'", names);
 }
 
 /** @throws `badarg` */
 function checkResize(clusterSize: number): void {
-  if (Number.isInteger(clusterSize) && clusterSize >= 1 && clusterSize <= SEATS_MAX) return;
-  throw invalidArgument('resizeCluster', 'size', `a whole number from 1 to ${SEATS_MAX}`, clusterSize);
+  if (Number.isInteger(clusterSize) && clusterSize >= 1 && clusterSize <= VOTERS_MAX) return;
+  throw invalidArgument('resizeCluster', 'size', `a whole number from 1 to ${VOTERS_MAX}`, clusterSize);
 }
 
 export const Cluster: {

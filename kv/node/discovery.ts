@@ -6,7 +6,7 @@ import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import type { Env, Self } from '../../runtime/index.ts';
 import { describeValue, invalidArgument, stringOf } from '../../runtime/internal.ts';
-import { isDialable } from '../cluster/options.ts';
+import { isDialable } from '../membership/options.ts';
 import { pause, RETRY_MS } from '../operations/run-request.ts';
 import { within } from '../operations/within.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';

@@ -4,8 +4,8 @@
  */
 import type { LocalNode } from '../../runtime/index.ts';
 import type { Merging } from '../cluster/merging.ts';
-import { proposerName } from '../cluster/messages/view.ts';
-import type { BucketStatus, ClusterStatus, MemberStatus } from '../cluster/status.ts';
+import { proposerName } from '../membership/view.ts';
+import type { BucketStatus, ClusterStatus, MemberStatus } from '../membership/status.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
 

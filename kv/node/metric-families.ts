@@ -2,7 +2,7 @@
 import { plainText } from '../../runtime/internal.ts';
 import type { ThreadStats } from '../../runtime/index.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
-import { isAnswered, type ClusterStatus } from '../cluster/status.ts';
+import { isAnswered, type ClusterStatus } from '../membership/status.ts';
 import type { BucketMetrics, Metrics, PeerMetrics } from './metrics.ts';
 
 type Labels = Readonly<Record<string, string | number>>;

@@ -3,8 +3,8 @@ import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
 import { innerOf, nameAtom, pidThread, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { CallError, callServer } from '../../supervisors/index.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
-import { proposerName } from '../cluster/messages/view.ts';
+import type { ClusterStatus } from '../membership/status.ts';
+import { proposerName } from '../membership/view.ts';
 import { UNREADY_MS } from './store-keeper.ts';
 
 export interface BucketMetrics extends ProposerMetrics {

@@ -17,7 +17,7 @@ import { LOCK_BUCKET } from '../locks/messages.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { checkLockTimes, LOCK_TIMES, QUICK_LOCK_TIMES, type LockTimes } from '../locks/times.ts';
-import { isNodeName, type ClusterOptions } from '../cluster/options.ts';
+import { isNodeName, type ClusterOptions } from '../membership/options.ts';
 import type { RecordStorage } from '../cluster/record/record-storage.ts';
 import type { Discovery } from './discovery.ts';
 import type { HealthListen } from './health-server.ts';

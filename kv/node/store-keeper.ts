@@ -22,9 +22,9 @@ import {
   subscribe,
   type EventOf,
 } from '../../runtime/internal.ts';
-import { standInName } from '../cluster/messages/view.ts';
-import { defaultDataDir } from '../cluster/record/data-directory.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import { standInName } from '../membership/view.ts';
+import { defaultDataDir } from '../storage/default-directory.ts';
+import type { ClusterStatus } from '../membership/status.ts';
 import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_STAND_IN } from '../locks/messages.ts';

@@ -1,7 +1,7 @@
 /** What a node says of itself to the observer page, from what it counts anyway. */
 import type { ThreadStats } from '../../runtime/index.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
-import { explainStuck, isAnswered, type ClusterStatus } from '../cluster/status.ts';
+import { explainStuck, isAnswered, type ClusterStatus } from '../membership/status.ts';
 import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigures, StoreStatus } from './answers.ts';
 
 type MeasuredBucket = ProposerMetrics & { readonly bucket: string };

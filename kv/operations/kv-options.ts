@@ -2,7 +2,7 @@
 import { presentEnv } from '../../runtime/internal.ts';
 import { isAtom, isPid, type Atom, type Pid } from '../../runtime/index.ts';
 import { createPrefix, type Selector } from '../bucket/selector.ts';
-import { acceptorName } from '../cluster/messages/view.ts';
+import { acceptorName } from '../membership/view.ts';
 import { findUnknownOption, StoreError } from '../errors.ts';
 import { lossOf, readHolding, type UnderLock } from './holding.ts';
 import { encodeKey, invalid, isName, type Checked } from '../key.ts';

@@ -4,7 +4,7 @@ import type { Atom } from '../../runtime/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { readiness } from '../bucket/readiness.ts';
-import { PROBE_KEY } from '../bucket/storable.ts';
+import { PROBE_KEY } from '../storage/storable.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';

@@ -12,47 +12,23 @@
  */
 import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import { hasLife, NOTHING_HELD } from './change.ts';
-import { PlainEntries, type Entries, type SealedEntries } from './entries.ts';
-import { placeOf } from './quorum.ts';
-import type {
-  Accept,
-  Ballot,
-  Bind,
-  Cell,
-  Chosen,
-  Config,
-  Entry,
-  Forget,
-  Incarnation,
-  Key,
-  Observation,
-  Prepare,
-  Read,
-  RegisterReply,
-  RegisterRequest,
-} from './messages.ts';
-
-/** The state at the end of an epoch, for those who merge into the next one. */
-export interface SealedState {
-  readonly epoch: number;
-  readonly floor: Ballot;
-  readonly clock: number;
-  readonly entries: SealedEntries;
-}
+import { PlainEntries, type Entries } from './entries.ts';
+import type { Accept, Ballot, Bind, Cell, Chosen, Config, Entry, Forget, Key, Member, Observation, Prepare, Read, RegisterReply, RegisterRequest } from './messages.ts';
 
 export interface Acceptor {
-  readonly me: Incarnation;
+  readonly me: Member;
   readonly isDurable: boolean;
   config: Config | null;
   /** Place of `me` in the configuration's M, or -1. */
   place: number;
   epoch: number;
+  /** It votes in this epoch. */
   active: boolean;
+  /** It has finished every state transfer that the configuration requires (transfer.ts). */
+  isComplete: boolean;
   floor: Ballot;
   clock: number;
   readonly keys: Entries;
-  /** Kept while a step waits for merges (transfer.ts). */
-  sealed: SealedState | null;
 }
 
 /** What a durable member must have stored. `entry` null: the key is dropped, together with the raised floor. */
@@ -75,7 +51,7 @@ export type AcceptorEffect =
 const NOTHING_SEEN: readonly Observation[] = [];
 
 /** A blank acceptor: it knows no configuration and does not vote before it has adopted one. */
-export function createAcceptor(me: Incarnation, isDurable: boolean, keys: Entries = new PlainEntries()): Acceptor {
+export function createAcceptor(me: Member, isDurable: boolean, keys: Entries = new PlainEntries()): Acceptor {
   return {
     me,
     isDurable,
@@ -83,18 +59,11 @@ export function createAcceptor(me: Incarnation, isDurable: boolean, keys: Entrie
     place: -1,
     epoch: 0,
     active: false,
+    isComplete: false,
     floor: ZERO,
     clock: 0,
     keys,
-    sealed: null,
   };
-}
-
-/** Sets the configuration and the place in it; everything else about adopting is in transfer.ts. */
-export function setConfig(acceptor: Acceptor, config: Config): void {
-  acceptor.config = config;
-  acceptor.epoch = config.epoch;
-  acceptor.place = placeOf(config, acceptor.me);
 }
 
 /** Handles one request. What is to be done, the reply included, is appended to `effects`. */
@@ -163,9 +132,9 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
     entry = createEntry(acceptor, promised, m.ballot, false, m.cell);
     acceptor.keys.set(m.key, entry);
     watch(m.key, null, m.cell, effects);
-  } else if (!entry.fast && sameBallot(entry.acceptedAt, m.ballot)) {
-    entry.acceptedEpoch = acceptor.epoch; // a duplicate, or what a merge brought: now really accepted in this epoch
-    entry.promised = maxBallot(entry.promised, promised); // a merge brings no promises
+  } else if (holdsAlready(acceptor, entry, m.ballot)) {
+    entry.acceptedEpoch = acceptor.epoch;
+    entry.promised = maxBallot(entry.promised, promised);
   } else {
     if (isLower(m.ballot, entry.promised)) return nack(acceptor, m.ballot, entry.promised, effects);
     const before = entry.cell;
@@ -180,6 +149,17 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
     clock: acceptor.clock,
   };
   replyDurably(acceptor, m.key, entry, message, effects);
+}
+
+/**
+ * Whether an Accept repeats what the entry holds, from an earlier copy of the message or from a state transfer.
+ *
+ * An inherited cell must not pass a higher promise: the member promises P and reports nothing, a transfer brings the
+ * cell of a lower ballot B, and the late Accept of B would then make it chosen although the proposer of P missed it.
+ */
+function holdsAlready(acceptor: Acceptor, entry: Entry, ballot: Ballot): boolean {
+  if (entry.fast || !sameBallot(entry.acceptedAt, ballot)) return false;
+  return entry.chosen || entry.acceptedEpoch === acceptor.epoch || !isLower(ballot, entry.promised);
 }
 
 function onRead(acceptor: Acceptor, m: Read, effects: AcceptorEffect[]): void {
@@ -215,6 +195,8 @@ function onChosen(acceptor: Acceptor, m: Chosen, effects: AcceptorEffect[]): voi
 
 /** Drops exactly the tombstone that all members accepted, unless anything newer was promised since. */
 function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): void {
+  // A state transfer reads X from another member, X is erased and purged here, and the transfer then brings X back.
+  if (!acceptor.isComplete) return;
   const entry = acceptor.keys.get(m.key);
   if (entry === undefined || entry.fast || entry.cell === null || entry.cell.live) return;
   if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt)) return;

@@ -23,7 +23,7 @@ const IDLE_BASE_MS = 10;
 
 /** Are enough members connected for an attempt, without these? */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
-  return config !== null && countBits(connected & ~without) >= quorumSize(config.seats);
+  return config !== null && countBits(connected & ~without) >= quorumSize(config.size);
 }
 
 /** Begins the next attempt of an operation, or ends it for want of members. */
@@ -127,13 +127,13 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
     return answer(proposer, operation, { kind: 'ok', result, cell: fast }, out);
   }
   if (operation.phase !== 'preparing') return;
-  if (operation.answeredCount === quorumSize(config.seats)) waitForSlowest(proposer, operation, nowMs);
+  if (operation.answeredCount === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
   if (operation.refused === 0) decideWhenDue(proposer, operation, nowMs, out);
   else onFewer(proposer, operation, nowMs, out);
 }
 
 function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).seats);
+  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).size);
   if (isPromised && !worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
 }
 
@@ -145,9 +145,9 @@ export function onState(proposer: Proposer, operation: Operation, nowMs: number,
     const result = operation.change(decision.cell, operation.ballot).result;
     return answer(proposer, operation, { kind: 'ok', result, cell: decision.cell }, out);
   }
-  if (operation.answeredCount < quorumSize(config.seats)) return;
+  if (operation.answeredCount < quorumSize(config.size)) return;
   if (expectedCount(proposer, operation) === 0) return wake(proposer, operation, nowMs, out);
-  if (operation.answeredCount === quorumSize(config.seats)) waitForSlowest(proposer, operation, nowMs);
+  if (operation.answeredCount === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
 }
 
 /** Whether the members that have not answered could still save a round trip, or complete the evidence. */
@@ -158,7 +158,7 @@ function worthWaiting(proposer: Proposer, operation: Operation): boolean {
   if (operation.fastCell !== null) {
     return operation.okCount === operation.answeredCount && operation.okCount + rest === config.members.length;
   }
-  return operation.kind === 'erase' && countObservations(operation.life, operation.promises) < quorumSize(config.seats);
+  return operation.kind === 'erase' && countObservations(operation.life, operation.promises) < quorumSize(config.size);
 }
 
 function carryOut(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
@@ -210,7 +210,7 @@ function write(
 export function onAccepted(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const { key, ballot: b, cell, next } = operation;
-  if (operation.phase === 'accepting' && operation.acceptedCount >= quorumSize(config.seats)) {
+  if (operation.phase === 'accepting' && operation.acceptedCount >= quorumSize(config.size)) {
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot: b, fast: false } });
     if (next !== null) rememberPrepared(proposer, key, { next, cell: cell as Cell });
     answer(proposer, operation, operation.outcome as Outcome, out);
@@ -260,7 +260,7 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
   if (phase !== 'reading' && phase !== 'preparing' && phase !== 'accepting') return;
   const voted = phase === 'accepting' ? operation.accepted : operation.answered;
   const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.elsewhereCount;
-  if (reachable < quorumSize((operation.config as Config).seats)) {
+  if (reachable < quorumSize((operation.config as Config).size)) {
     // when the others refuse a fast cell too, it can be forgotten (`keepOffer`); they may take some times as long
     const { fastCell, refused, answered, sentAtMs, wakeAtMs } = operation;
     const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && reachable > 0;
@@ -276,7 +276,7 @@ export function wake(proposer: Proposer, operation: Operation, nowMs: number, ou
   // who has read again in vain backs off before he prepares
   const goesOn = phase === 'waiting' || (phase === 'reading' && attempts <= Math.max(1, proposer.limits.rereads));
   if (goesOn) return attempt(proposer, operation, nowMs, out);
-  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).seats);
+  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).size);
   if (phase === 'preparing' && isPromised) return carryOut(proposer, operation, nowMs, out);
   backOff(proposer, operation, nowMs, out);
 }

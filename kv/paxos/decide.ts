@@ -79,7 +79,7 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
   }
   let { draft } = changed;
   if (operation.kind === 'erase') {
-    const isOver = (life: Ballot | null): boolean => countObservations(life, replies) >= quorumSize(config.seats);
+    const isOver = (life: Ballot | null): boolean => countObservations(life, replies) >= quorumSize(config.size);
     const hasEvidence = isOver(operation.life) || ticketsOf(cell).some(({ life }) => isOver(life));
     if (!hasEvidence) return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
     // all tickets that have ended go at once: a node that is lost may have had hundreds of them

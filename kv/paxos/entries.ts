@@ -19,15 +19,6 @@ export interface Entries extends Iterable<KeyedEntry> {
   keys(): Iterable<Key>;
   /** Those about which something may have to be done. */
   unsettled(): Iterator<KeyedEntry>;
-  /** All as they are now: what changes later is not seen there. Its observations do not count. */
-  seal(): SealedEntries;
-}
-
-/** An array is one. */
-export interface SealedEntries extends Iterable<KeyedEntry> {
-  readonly length: number;
-  /** The same in parts. Whatever several members have lies in the same part of each. */
-  parts?(): Iterator<Iterable<KeyedEntry>>;
 }
 
 export class PlainEntries extends Map<Key, Entry> implements Entries {
@@ -37,10 +28,6 @@ export class PlainEntries extends Map<Key, Entry> implements Entries {
 
   unsettled(): Iterator<KeyedEntry> {
     return [...this].filter(([, entry]) => !isSettled(entry)).values();
-  }
-
-  seal(): SealedEntries {
-    return Array.from(this, ([key, entry]): KeyedEntry => [key, { ...entry, seen: [] }]);
   }
 }
 

@@ -8,7 +8,7 @@ import { hasLife } from './change.ts';
 import { hashText } from './hash.ts';
 import { indexOfLife } from './lives.ts';
 import type { Acceptor, AcceptorEffect } from './acceptor.ts';
-import type { Ballot, Config, Key } from './messages.ts';
+import type { Ballot, Config, Entry, Key } from './messages.ts';
 
 /** One rank's share of the delay before an erase, so that one member usually does it for all. */
 export const ERASE_RANK_MS = 20;
@@ -24,13 +24,28 @@ export function observe(acceptor: Acceptor, key: Key, lives: readonly Ballot[], 
 }
 
 /**
+ * Withdraws this acceptor's observations, so that it judges those lifetimes again (PROTOCOL.md, 5.1 and 10.13).
+ * Otherwise a minority that saw a lifetime end could become a quorum when the cluster shrinks. The loss of a node
+ * without an anchor stays, because it cannot be observed a second time.
+ */
+export function withdrawObservations({ keys }: Acceptor): void {
+  const observed: Key[] = [];
+  for (let rest = keys.unsettled(), next = rest.next(); next.done !== true; next = rest.next()) {
+    const [key, { seen, cell }] = next.value;
+    const isRepeatable = cell?.bind?.node == null || cell.bind.anchor !== undefined;
+    if (seen.length > 0 && isRepeatable) observed.push(key);
+  }
+  for (const key of observed) (keys.get(key) as Entry).seen = [];
+}
+
+/**
  * Whether the incarnation of another key is gone as far as this acceptor knows: its entry is known to be chosen,
  * later than that incarnation's creation and not it; or it knows nothing of the key and its floor is above. That says
- * nothing while it merges: the floor comes first, and the key may come later.
+ * nothing during a state transfer: the floor comes first, and the key may come later.
  */
 export function isIncarnationGone(acceptor: Acceptor, key: Key, created: Ballot): boolean {
   const entry = acceptor.keys.get(key);
-  if (entry === undefined) return acceptor.active && isLower(created, acceptor.floor);
+  if (entry === undefined) return acceptor.isComplete && isLower(created, acceptor.floor);
   if (!entry.chosen || entry.cell === null || !isLower(created, entry.acceptedAt)) return false;
   return !entry.cell.live || !sameBallot(entry.cell.created, created);
 }

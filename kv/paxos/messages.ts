@@ -3,14 +3,13 @@
  *
  * - *ballot*: the number of an attempt. *promise*: a member refuses every lower ballot from now on.
  * - *acceptance*: a member took a cell at a ballot; *fast* when it came with the Prepare itself.
- * - *quorum*: more than half of the seats. *chosen*: accepted by enough members, for ever. *known chosen*: there is
+ * - *quorum*: more than half of the cluster size. *chosen*: accepted by enough members, for ever. *known chosen*: there is
  *   evidence of it.
  * - *cell*: what a key holds; a *tombstone* is a cell with `live: false`, a value like any other.
- * - *incarnation* of a key: its life from creation to erasure, named by the ballot that created it (`created`);
- *   of a node: one run of it, named by name, record and boot.
+ * - *incarnation* of a key: its life from creation to erasure, named by the ballot that created it (`created`).
  * - *epoch*: the number of a configuration; *floor*: lower ballots are refused for unknown keys.
  * - *place*: a member's index in the list M of its configuration. There is one configuration per epoch,
- *   so (epoch, place) names exactly one incarnation; replies carry those two instead of the incarnation.
+ *   so (epoch, place) names exactly one member; replies carry those two instead of its id.
  *
  * Ballots, cells and configurations are shared between messages and tables and never changed once made.
  */
@@ -26,8 +25,8 @@ export interface Ballot {
 /** The canonical encoding of a key term, one character per byte: equal keys are equal strings. */
 export type Key = string;
 export type NodeName = string;
-/** Random id of a boot record, hexadecimal. */
-export type RecordId = string;
+/** The random id of a data directory, in hexadecimal. */
+export type MemberId = string;
 
 /** What a key's life depends on; whichever ends first ends the key. */
 export interface Lifetime {
@@ -122,31 +121,26 @@ export interface Entry {
   seen: readonly Observation[];
 }
 
-/** One run of a node: `id` of its boot record, and a number from the counter in that record. */
-export interface Incarnation {
+/** A data directory, and the name of the node that has it open. */
+export interface Member {
   readonly name: NodeName;
-  readonly id: RecordId;
-  readonly boot: number;
+  readonly id: MemberId;
 }
 
+/** The voters of one epoch (PROTOCOL.md, 7). */
 export interface Config {
   readonly cluster: string;
   readonly epoch: number;
-  /** Seats. */
-  readonly seats: number;
-  /** The incarnations that fill them; `q <= M.length <= N`, at most one per name. */
-  readonly members: readonly Incarnation[];
-  /** How many sealed members' state meets every quorum. */
-  readonly mergeSize: number;
-  readonly uniform: boolean;
-  readonly mergeAll: boolean;
-  /** Travels without its own `prev`. */
+  /** The number of votes, including vacant ones. A quorum is more than half of it. */
+  readonly size: number;
+  /** At least a quorum, and at most `size`. */
+  readonly members: readonly Member[];
+  /** The last epoch that required a state transfer of every member; 1 if there was none. */
+  readonly syncEpoch: number;
+  /** The last epoch that continued with whatever its members held, and so may have lost data; 0 if there was none. */
+  readonly resetEpoch: number;
+  /** The configuration before this one, without its own `prev`. */
   readonly prev: Config | null;
-  /** Starts empty, whatever the epochs before held. */
-  readonly fresh?: true;
-  /** An operator's reset: goes on with what its own members hold, which may lose or bring back values. */
-  readonly forced?: true;
-  readonly bucket?: string;
 }
 
 /** Requests about a key's register. `epoch` is the one they were sent under. */
@@ -265,15 +259,3 @@ export type RegisterRequest = Prepare | Accept | Read | Chosen | Forget;
 export type RegisterReply = Promised | Taken | Nack | Accepted | StateReply | OldEpoch | Behind | Inactive;
 
 export type KeyedEntry = readonly [Key, Entry];
-
-/** `from` is the sender; `epoch` that of the configuration that was asked for. `seen` is always empty. */
-export interface Snapshot {
-  readonly kind: 'snapshot';
-  readonly from: Incarnation;
-  readonly epoch: number;
-  readonly floor: Ballot;
-  readonly clock: number;
-  readonly entries: readonly KeyedEntry[];
-  readonly page: number;
-  readonly last: boolean;
-}

@@ -10,22 +10,22 @@
  * `null` stands for the choice "none": nothing was chosen below this ballot; differing fast values are void.
  */
 import { compareBallots, isZero, sameBallot } from './ballot.ts';
-import type { Ballot, Cell, Config, Holding, Incarnation } from './messages.ts';
+import type { Ballot, Cell, Config, Holding, Member } from './messages.ts';
 
 /** Members are counted by the bits of one small integer. */
-export const SEATS_MAX = 30;
+export const VOTERS_MAX = 30;
 
-/** Seats that must agree: floor(N / 2) + 1. */
-export function quorumSize(seats: number): number {
-  return Math.floor(seats / 2) + 1;
+/** The number of members that must agree. */
+export function quorumSize(size: number): number {
+  return Math.floor(size / 2) + 1;
 }
 
-export function placeOf(config: Config, who: Incarnation): number {
-  return config.members.findIndex((m) => sameIncarnation(m, who));
+export function placeOf(config: Config, member: Member): number {
+  return config.members.findIndex((m) => sameMember(m, member));
 }
 
-export function sameIncarnation(a: Incarnation, b: Incarnation): boolean {
-  return a === b || (a.boot === b.boot && a.name === b.name && a.id === b.id);
+export function sameMember(a: Member, b: Member): boolean {
+  return a.id === b.id && a.name === b.name;
 }
 
 export interface Choice {
@@ -64,5 +64,5 @@ export function knownChosen(chosen: Choice | null, replies: readonly Holding[], 
     if (reply.chosen) return true;
     if (reply.acceptedEpoch === config.epoch && chosen.acceptedAt.epoch === config.epoch) count += 1;
   }
-  return count >= (chosen.fast ? config.members.length : quorumSize(config.seats));
+  return count >= (chosen.fast ? config.members.length : quorumSize(config.size));
 }

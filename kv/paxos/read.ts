@@ -16,7 +16,7 @@ import type { Cell, Config, Holding } from './messages.ts';
 export type ReadDecision = { readonly kind: 'done'; readonly cell: Cell | null } | { readonly kind: 'unsettled' };
 
 export function decideRead(replies: readonly Holding[], config: Config): ReadDecision {
-  if (replies.length < quorumSize(config.seats)) return { kind: 'unsettled' };
+  if (replies.length < quorumSize(config.size)) return { kind: 'unsettled' };
   const chosen = choice(replies);
   if (chosen === null) return { kind: 'done', cell: null };
   if (mayBeForgotten(chosen, replies, config)) return { kind: 'unsettled' };
@@ -34,5 +34,5 @@ function mayBeForgotten({ acceptedAt, fast }: Choice, replies: readonly Holding[
     if (reply.fast === fast && sameBallot(reply.acceptedAt, acceptedAt)) holders += 1;
     else if (isLower(acceptedAt, reply.floorBefore)) hasForgotten = true;
   }
-  return hasForgotten && holders < quorumSize(config.seats);
+  return hasForgotten && holders < quorumSize(config.size);
 }

@@ -219,7 +219,7 @@ function ask(acceptor: Acceptor, request: RegisterRequest): unknown {
 
 /** How many acceptors were started together. */
 export function seatsOf([first]: readonly Acceptor[]): number {
-  return first?.config?.seats ?? Infinity;
+  return first?.config?.size ?? Infinity;
 }
 
 function notEnough(replies: readonly (Promised | Accepted | Nack)[]): NotEnough {

@@ -8,9 +8,9 @@ import { LearnerServer, type Feeding } from '../bucket/learner/learner-server.ts
 import { ProposerServer } from '../bucket/proposer/proposer-server.ts';
 import { readiness } from '../bucket/readiness.ts';
 import type { Selector } from '../bucket/selector.ts';
-import { learnerName, proposerName } from '../cluster/messages/view.ts';
+import { learnerName, proposerName } from '../membership/view.ts';
 import { noBucket } from '../errors.ts';
-import { sameIncarnation } from '../paxos/quorum.ts';
+import { sameMember } from '../paxos/quorum.ts';
 import { markInternal } from '../server/processes.ts';
 
 const CALL_MS = 1000;
@@ -138,7 +138,7 @@ export class Subscription {
     const proposer = nameAtom(proposerName(this.#plan.bucket));
     const view = await orNull(ProposerServer.call(proposer, { kind: 'view' }, { self: this.#self }));
     const members = view?.configs.at(-1)?.members ?? [];
-    const present = members.filter((m) => view?.present.some((p) => sameIncarnation(p, m)) === true);
+    const present = members.filter((m) => view?.present.some((p) => sameMember(p, m)) === true);
     const names = present.map(({ name }) => name).filter((name) => name !== this.#self.node);
     const from = Math.floor(this.#at.env.random() * names.length);
     return [...names.slice(from), ...names.slice(0, from)];

@@ -7,7 +7,7 @@ import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
 import { learnedTerm, readLearned } from '../../kv/bucket/learner/feed-terms.ts';
 import type { Fed } from '../../kv/bucket/learner/learner.ts';
 import { readPart, writePart } from '../../kv/bucket/listing.ts';
-import { assertEntry } from '../../kv/bucket/storable.ts';
+import { assertEntry } from '../../kv/storage/storable.ts';
 import { unlessUnreadable } from '../../kv/errors.ts';
 import { decodeKey } from '../../kv/key.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';

@@ -1,7 +1,7 @@
 /** What chance finds seldom: each part of each message is wrong in each way, one after the other. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { foundConfig, nextConfig, type ConfigStep } from '../../kv/cluster/config.ts';
+import { foundConfig, nextConfig, type ConfigStep } from '../../kv/membership/config.ts';
 import { isConfig } from '../../kv/cluster/messages/system-shape.ts';
 import { chainOf, createRecord, recordChain } from '../../kv/cluster/record/record.ts';
 import { createAcceptor } from '../../kv/paxos/acceptor.ts';

@@ -7,7 +7,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type * as ConfigModule from '../../kv/cluster/config.ts';
+import type * as ConfigModule from '../../kv/membership/config.ts';
 import type * as AcceptorModule from '../../kv/paxos/acceptor.ts';
 import type * as LifetimesModule from '../../kv/paxos/lifetimes.ts';
 import type * as OperationModule from '../../kv/paxos/operation.ts';

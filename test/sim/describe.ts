@@ -1,7 +1,7 @@
 /** Cells, messages and histories in words, for traces and violations. */
 import { historyOf } from '../../kv/paxos/change.ts';
 import { describeBallot, isZero } from '../../kv/paxos/ballot.ts';
-import type { Cell, Incarnation, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
+import type { Cell, Member, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import type { HistoryOperation } from './linearizable.ts';
 
 export function describeCell(cell: Cell | null): string {
@@ -40,6 +40,6 @@ export function describeReply(reply: RegisterReply): string {
 }
 
 /** One string per incarnation. */
-export function incarnationKey({ name, id, boot }: Incarnation): string {
+export function incarnationKey({ name, id, boot }: Member): string {
   return `${name}#${boot}#${id}`;
 }

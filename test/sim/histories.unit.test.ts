@@ -5,10 +5,10 @@ import { ZERO } from '../../kv/paxos/ballot.ts';
 import { makeCell } from '../../kv/paxos/change.ts';
 import { Histories } from './histories.ts';
 import { Invariants, Violation } from './invariants.ts';
-import type { Ballot, Cell, Config, Incarnation } from '../../kv/paxos/messages.ts';
+import type { Ballot, Cell, Config, Member } from '../../kv/paxos/messages.ts';
 
 const ballot = (r: number, e = 1): Ballot => ({ epoch: e, round: r, proposer: 1 });
-const member = (name: string, boot = 1): Incarnation => ({ name, id: name, boot });
+const member = (name: string, boot = 1): Member => ({ name, id: name, boot });
 const M = ['a', 'b', 'c'].map((name) => member(name));
 const first: Config = {
   cluster: 'c',

@@ -13,7 +13,7 @@ import type {
   Cell,
   Config,
   Entry,
-  Incarnation,
+  Member,
   Key,
   RegisterReply,
   RegisterRequest,
@@ -60,7 +60,7 @@ export class Invariants {
     this.configs.push(config);
   }
 
-  onActive(who: Incarnation, e: number): void {
+  onActive(who: Member, e: number): void {
     const config = this.configAt(e);
     if (!config.members.some((m) => incarnationKey(m) === incarnationKey(who))) {
       throw new Violation(`${incarnationKey(who)} became active in epoch ${e}, which does not list it`);
@@ -68,26 +68,26 @@ export class Invariants {
     this.#active.add(`${e} ${incarnationKey(who)}`);
   }
 
-  wasActive(who: Incarnation, e: number): boolean {
+  wasActive(who: Member, e: number): boolean {
     return this.#active.has(`${e} ${incarnationKey(who)}`);
   }
 
   /** Whether a quorum has been active in that epoch. */
   isComplete(e: number): boolean {
     const config = this.configAt(e);
-    return config.members.filter((m) => this.wasActive(m, e)).length >= quorumSize(config.seats);
+    return config.members.filter((m) => this.wasActive(m, e)).length >= quorumSize(config.size);
   }
 
   /** Somebody merges for `config` from the states of these; `epoch`: where each one's owner stood when it was taken. */
   onMerge(
-    who: Incarnation,
+    who: Member,
     config: Config,
-    sources: readonly { readonly from: Incarnation; readonly epoch: number }[],
+    sources: readonly { readonly from: Member; readonly epoch: number }[],
   ): void {
     const prev = this.configAt(config.epoch - 1);
     const names = new Set(sources.map(({ from }) => incarnationKey(from)));
     // One that was not active in the former epoch, but has merged into this one, holds all that was chosen in it.
-    const holds = (from: Incarnation): boolean =>
+    const holds = (from: Member): boolean =>
       this.wasActive(from, prev.epoch) || this.wasActive(from, config.epoch);
     const sealed = sources.filter((s) => s.epoch >= config.epoch && holds(s.from));
     if (names.size < prev.mergeSize || sealed.length < names.size) {
@@ -99,7 +99,7 @@ export class Invariants {
   }
 
   /** A vote leaves an acceptor. */
-  onVote(who: Incarnation, e: number): void {
+  onVote(who: Member, e: number): void {
     if (!this.wasActive(who, e))
       throw new Violation(`${incarnationKey(who)} voted in epoch ${e} without being active in it`);
   }
@@ -136,7 +136,7 @@ export class Invariants {
     return this.#erased.has(`${key} ${describeBallot(ver)}`);
   }
 
-  onObservation(key: Key, ver: Ballot, who: Incarnation): void {
+  onObservation(key: Key, ver: Ballot, who: Member): void {
     const name = `${key} ${describeBallot(ver)}`;
     const observers = this.#observers.get(name) ?? new Set();
     this.#observers.set(name, observers.add(incarnationKey(who)));
@@ -180,7 +180,7 @@ export class Invariants {
   }
 
   /** The acceptance of a member is in force (stored, when the member is durable). */
-  onAccepted(key: Key, entry: Entry, who: Incarnation): void {
+  onAccepted(key: Key, entry: Entry, who: Member): void {
     if (isZero(entry.acceptedAt) || entry.acceptedEpoch === 0) return;
     const offered = this.#offered.get(offerName(key, entry.acceptedAt, entry.fast));
     const cell = entry.cell as Cell;
@@ -191,7 +191,7 @@ export class Invariants {
     if (offered.isChosen || entry.acceptedEpoch !== entry.acceptedAt.epoch) return;
     offered.accepted.add(incarnationKey(who));
     const config = this.configAt(entry.acceptedEpoch);
-    if (offered.accepted.size >= (offered.fast ? config.members.length : quorumSize(config.seats)))
+    if (offered.accepted.size >= (offered.fast ? config.members.length : quorumSize(config.size)))
       offered.isChosen = true;
   }
 

@@ -4,10 +4,10 @@
  */
 import { incarnationKey } from './describe.ts';
 import type { SealedState } from '../../kv/paxos/acceptor.ts';
-import type { Config, Incarnation, KeyedEntry, Snapshot } from '../../kv/paxos/messages.ts';
+import type { Config, Member, KeyedEntry, Snapshot } from '../../kv/paxos/messages.ts';
 
 export interface Source {
-  readonly from: Incarnation;
+  readonly from: Member;
   /** Epoch at which its owner stood when it was taken. */
   readonly epoch: number;
   readonly state: SealedState;
@@ -32,7 +32,7 @@ export class Joining {
     return this.sources.length >= this.need;
   }
 
-  has(who: Incarnation): boolean {
+  has(who: Member): boolean {
     return this.sources.some((source) => incarnationKey(source.from) === incarnationKey(who));
   }
 

@@ -4,13 +4,13 @@
  * sockets and disks happens here on the schedule.
  */
 import { isLower, ZERO } from '../../kv/paxos/ballot.ts';
-import { placeOf, sameIncarnation } from '../../kv/paxos/quorum.ts';
+import { placeOf, sameMember } from '../../kv/paxos/quorum.ts';
 import { describeMessage, incarnationKey } from './describe.ts';
 import { Violation } from './invariants.ts';
 import { Joining } from './joining.ts';
 import { decodeRequest, encodeReply, pagesOf } from './wire-copy.ts';
 import type { Acceptor, AcceptorEffect, SealedState } from '../../kv/paxos/acceptor.ts';
-import type { Ballot, Config, Entry, Incarnation, Key, RegisterRequest, Snapshot } from '../../kv/paxos/messages.ts';
+import type { Ballot, Config, Entry, Member, Key, RegisterRequest, Snapshot } from '../../kv/paxos/messages.ts';
 import type { SimulatedNode } from './node.ts';
 import type { World } from './world.ts';
 
@@ -30,7 +30,7 @@ interface Store {
 export class SimulatedMember {
   readonly #world: World;
   readonly #node: SimulatedNode;
-  readonly me: Incarnation;
+  readonly me: Member;
   readonly isDurable: boolean;
   acceptor: Acceptor;
   joining: Joining | null = null;
@@ -39,7 +39,7 @@ export class SimulatedMember {
   #unsynced: (() => void)[] = [];
   #copies = 0;
 
-  constructor(world: World, node: SimulatedNode, me: Incarnation, isDurable: boolean) {
+  constructor(world: World, node: SimulatedNode, me: Member, isDurable: boolean) {
     this.#world = world;
     this.#node = node;
     this.me = me;
@@ -242,7 +242,7 @@ export class SimulatedMember {
     if (joining === null) return 0;
     const { config, from } = joining;
     const willServe = (other: SimulatedMember): boolean => {
-      if (!from.members.some((m) => sameIncarnation(m, other.me))) return false;
+      if (!from.members.some((m) => sameMember(m, other.me))) return false;
       const { epoch: e, active } = other.acceptor;
       if (e === config.epoch) return this.#world.cores.serveSnapshot(other.acceptor, config) !== null;
       return e < config.epoch && (active || e < from.epoch);

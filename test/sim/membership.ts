@@ -5,13 +5,13 @@
  * A careful oracle takes a step only when that cannot leave too few members with state (PROTOCOL.md, 7.7), and
  * replaces members that lost theirs; a reckless one steps whenever a step is legal. Both must be safe.
  */
-import { quorumSize, sameIncarnation } from '../../kv/paxos/quorum.ts';
-import { describeConfig } from '../../kv/cluster/config.ts';
+import { quorumSize, sameMember } from '../../kv/paxos/quorum.ts';
+import { describeConfig } from '../../kv/membership/config.ts';
 import { incarnationKey } from './describe.ts';
 import { Violation } from './invariants.ts';
 import { streamOf } from '../../kv/testing/random.ts';
-import type { ConfigStep } from '../../kv/cluster/config.ts';
-import type { Config, Incarnation } from '../../kv/paxos/messages.ts';
+import type { ConfigStep } from '../../kv/membership/config.ts';
+import type { Config, Member } from '../../kv/paxos/messages.ts';
 import type { Called } from './histories.ts';
 import type { SimulatedNode } from './node.ts';
 import type { Random } from '../../kv/testing/random.ts';
@@ -135,9 +135,9 @@ export class Membership {
     const inReach = next.members.filter((m) => {
       const node = this.#ownerOf(m);
       if (node === null) return false;
-      return active.includes(node) || newest.members.every((old) => !sameIncarnation(old, m));
+      return active.includes(node) || newest.members.every((old) => !sameMember(old, m));
     });
-    return inReach.length >= quorumSize(next.seats);
+    return inReach.length >= quorumSize(next.size);
   }
 
   #decided(config: Config): void {
@@ -168,7 +168,7 @@ export class Membership {
     if (isRoom && spare !== undefined) this.#take({ kind: 'fill', member: spare.incarnation });
   }
 
-  #replaceDead(dead: Incarnation): void {
+  #replaceDead(dead: Member): void {
     if (this.#isAllLost() || (this.#world.isOff('fresh-by-all') && this.#isQuorumLost())) return this.#startFresh();
     const node = this.#world.nodes[this.#world.indexOf(dead.name)] as SimulatedNode;
     if (node.isUp && !this.hadSeat(node)) this.#take({ kind: 'replace', member: node.incarnation });
@@ -191,7 +191,7 @@ export class Membership {
 
   #startFresh(): void {
     const { newest } = this;
-    const members: Incarnation[] = [];
+    const members: Member[] = [];
     for (const { name } of newest.members) {
       const node = this.#world.nodes[this.#world.indexOf(name)] as SimulatedNode;
       if (node.isUp && !this.hadSeat(node)) members.push(node.incarnation);
@@ -213,7 +213,7 @@ export class Membership {
       if (!node.isUp) continue;
       const { member } = node;
       const isRemoved =
-        this.#used.has(incarnationKey(member.me)) && !newest.members.some((m) => sameIncarnation(m, member.me));
+        this.#used.has(incarnationKey(member.me)) && !newest.members.some((m) => sameMember(m, member.me));
       if (isRemoved && (isComplete || (this.#isReckless && this.#random.chance(0.1)))) return this.#renew(node);
       const { joining } = member;
       if (joining === null || this.#world.nowMs - joining.sinceMs < STUCK_MS || member.acceptor.epoch !== newest.epoch)
@@ -239,7 +239,7 @@ export class Membership {
   }
 
   /** The node that is this incarnation now; null when it is gone. */
-  #ownerOf(m: Incarnation): SimulatedNode | null {
+  #ownerOf(m: Member): SimulatedNode | null {
     const node = this.#world.nodes[this.#world.indexOf(m.name)] as SimulatedNode;
     return node.isUp && node.boot === m.boot ? node : null;
   }
@@ -248,7 +248,7 @@ export class Membership {
     return node.member.isActive && node.member.acceptor.epoch === this.newest.epoch;
   }
 
-  #isActiveOwner(m: Incarnation): boolean {
+  #isActiveOwner(m: Member): boolean {
     const node = this.#ownerOf(m);
     return node !== null && this.#isActive(node);
   }

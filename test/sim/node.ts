@@ -13,7 +13,7 @@ import { streamOf } from '../../kv/testing/random.ts';
 import { decodeReply, encodeRequest } from './wire-copy.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';
 import type { Operation } from '../../kv/paxos/operation.ts';
-import type { Ballot, Bind, Config, Incarnation, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
+import type { Ballot, Bind, Config, Member, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
 import type { Proposer, ProposerEffect, ProposerLimits } from '../../kv/paxos/proposer-state.ts';
 import type { Random } from '../../kv/testing/random.ts';
 import type { World } from './world.ts';
@@ -70,7 +70,7 @@ export class SimulatedNode {
     return `n${this.index}@sim`;
   }
 
-  get incarnation(): Incarnation {
+  get incarnation(): Member {
     return { name: this.name, id: `record${this.index}`, boot: this.boot };
   }
 

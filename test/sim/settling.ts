@@ -4,10 +4,10 @@
  * everything heals, and all must settle: every seat is taken by a member that votes, nobody waits, and every
  * acknowledged value is there.
  */
-import { describeConfig } from '../../kv/cluster/config.ts';
+import { describeConfig } from '../../kv/membership/config.ts';
 import { newestOf } from '../../kv/cluster/record/record.ts';
 import type { ClusterEffect, ClusterInput } from '../../kv/cluster/state.ts';
-import { statusOf, type ConfigStatus } from '../../kv/cluster/status.ts';
+import { statusOf, type ConfigStatus } from '../../kv/membership/status.ts';
 import type { Config, NodeName } from '../../kv/paxos/messages.ts';
 import { BUCKET, MemberWorld, type LeftOut } from '../kv/kit/member-world.ts';
 import { Journal } from '../../kv/testing/journal.ts';

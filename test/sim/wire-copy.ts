@@ -3,14 +3,14 @@
  * are lists of numbers, which are encoded on the way as those of callers are.
  */
 import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
-import { readEntries } from '../../kv/bucket/entry-fields.ts';
-import { fieldsOf, readAll } from '../../kv/bucket/fields.ts';
+import { readEntries } from '../../kv/storage/entry-fields.ts';
+import { fieldsOf, readAll } from '../../kv/storage/fields.ts';
 import { pushReply, pushRequest, readRequests, readRequestTerm, replyTerm, requestTerm } from '../../kv/bucket/wire.ts';
 import { decodeKey } from '../../kv/key.ts';
 import type { SealedState } from '../../kv/paxos/acceptor.ts';
 import type {
   Cell,
-  Incarnation,
+  Member,
   KeyedEntry,
   RegisterReply,
   RegisterRequest,
@@ -44,7 +44,7 @@ export function decodeReply(reply: RegisterReply): RegisterReply {
 }
 
 /** A state in the pages that members send, as another one reads them. */
-export function* pagesOf(me: Incarnation, state: SealedState, id: number, clock: number): Generator<Snapshot> {
+export function* pagesOf(me: Member, state: SealedState, id: number, clock: number): Generator<Snapshot> {
   const entries = Array.from(state.entries, ([key, entry]): KeyedEntry => [key, withCell(entry, encoded)]);
   const copy = { id, state: { ...state, entries }, starts: [0, 0] };
   for (let page = 0; ; page++) {

@@ -8,25 +8,25 @@ import { QuorateError, type Self } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
 import { stepAcceptor, type Acceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { isZero } from '../../paxos/ballot.ts';
-import { sameIncarnation } from '../../paxos/quorum.ts';
+import { sameMember } from '../../paxos/quorum.ts';
 import { adopt, merging, sourcesOf } from '../../paxos/transfer.ts';
 import type { Bind, Cell, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { hasMember, stepRefusal } from '../../cluster/config.ts';
+import { hasMember, stepRefusal } from '../../membership/config.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Turns } from '../../server/turns.ts';
 import { beatenTerm, movedTerm, OBSERVATIONS_MAX, vouches, type Beat, type Moved } from '../beats.ts';
-import type { KeyTable } from '../memory/key-table.ts';
+import type { KeyTable } from '../../storage/keys/key-table.ts';
 import { dropIfSwamped, troubleOf } from '../table.ts';
 import { Joining } from './joining.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { Missed } from './missed.ts';
 import { Replies } from './replies.ts';
 import { Snapshots, type SnapshotAsk, type SnapshotPage } from './snapshots.ts';
-import { assertStorable } from '../storable.ts';
+import { assertStorable } from '../../storage/storable.ts';
 import type { LocalAcceptor, Needs } from '../context.ts';
 import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';
-import type { BucketView, ClusterCast } from '../../cluster/messages/view.ts';
+import type { BucketView, ClusterCast } from '../../membership/view.ts';
 import { replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 
 const EFFECTS_KEPT = 64;
@@ -167,7 +167,7 @@ export class AcceptorEngine implements LocalAcceptor {
 
   #isGivenUp({ me, renew }: BucketView): boolean {
     const { core } = this;
-    if (me === null || !sameIncarnation(me, core.me) || renew === 'removed') return true;
+    if (me === null || !sameMember(me, core.me) || renew === 'removed') return true;
     const isBlank = !core.active && core.sealed === null && core.keys.size === 0 && isZero(core.floor);
     return renew === 'hopeless' && isBlank;
   }
@@ -260,7 +260,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (config.fresh === true) {
       this.#lifetimes.clear();
       this.#tickets.clear();
-    } else if (config.seats < (config.prev?.seats ?? 0)) this.#tickets.onShrunk();
+    } else if (config.size < (config.prev?.seats ?? 0)) this.#tickets.onShrunk();
     this.#endJoining();
     // what happens from now on until it votes (again), it does not hear of
     if (!core.active || config.fresh === true) this.#shared.learner?.gap('merged');

@@ -28,14 +28,14 @@ import { GO_ON, Pacer } from './pacer.ts';
 import { catchUp } from './catch-up.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { readSnapshot, readSnapshotAsk } from './snapshots.ts';
-import { assertEntry } from '../storable.ts';
+import { assertEntry } from '../../storage/storable.ts';
 import { takePart, type BucketContext } from '../context.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
-import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
+import type { BucketView, ViewCast } from '../../membership/view.ts';
 import { readRequestTerm } from '../wire.ts';
 import { isSwamped, troubleOf, type Table } from '../table.ts';
-import type { KeyTable } from '../memory/key-table.ts';
-import { SHARDS } from '../memory/sealed-table.ts';
+import type { KeyTable } from '../../storage/keys/key-table.ts';
+import { SHARDS } from '../../storage/keys/snapshot.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');
 const SWEEP_MS = LOOK_MS;

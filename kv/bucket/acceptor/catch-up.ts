@@ -6,15 +6,15 @@
 import { hasCode, type RemoteName, type Self } from '../../../runtime/index.ts';
 import { innerOf, messageOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { CallError, GenServer } from '../../../supervisors/index.ts';
-import { acceptorName } from '../../cluster/messages/view.ts';
+import { acceptorName } from '../../membership/view.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { tellTrouble } from '../../server/cast.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
-import type { KeyTable } from '../memory/key-table.ts';
-import { SHARDS } from '../memory/sealed-table.ts';
+import type { KeyTable } from '../../storage/keys/key-table.ts';
+import { SHARDS } from '../../storage/keys/snapshot.ts';
 
 const ANSWER_MS = 5000;
 /** Before a member that does not answer is asked again: it may be starting, too. */

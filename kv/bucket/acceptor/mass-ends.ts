@@ -9,7 +9,7 @@ import { sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { bytesOf } from '../../paxos/entries.ts';
 import { ERASE_RANK_MS, observe, rankOf } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key } from '../../paxos/messages.ts';
-import type { BoundKeys } from '../memory/bound-keys.ts';
+import type { BoundKeys } from './bound-keys.ts';
 
 /** So many keys that end together are too many to be filed at once. */
 const MASS = 1000;

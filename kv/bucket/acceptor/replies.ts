@@ -1,7 +1,7 @@
 /** An acceptor's replies to one batch of requests: they go together, unless they are large. */
 import { TermWriter } from '../../../runtime/internal.ts';
 import type { RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { malformed } from '../fields.ts';
+import { malformed } from '../../storage/fields.ts';
 import { HINTS_MAX, pushReply, readRequests, REQUESTS_MAX, type RequestBatch } from '../wire.ts';
 
 /** A message ends with the reply that fills it. */

@@ -20,9 +20,9 @@ import {
   readText,
   writeCell,
   writeText,
-} from '../fields.ts';
+} from '../../storage/fields.ts';
 import type { Selects } from '../selector.ts';
-import { assertHeld } from '../storable.ts';
+import { assertHeld } from '../../storage/storable.ts';
 
 const LEARNED: Atom = nameAtom('$learned');
 const TAKEN: Atom = nameAtom('$taken');

@@ -1,7 +1,7 @@
 /** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
 import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
 import type { Self } from '../../../runtime/index.ts';
-import { acceptorName } from '../../cluster/messages/view.ts';
+import { acceptorName } from '../../membership/view.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import type { Needs } from '../context.ts';
 import {

@@ -43,7 +43,7 @@ export function stepTimely(
     return stepReply(core, { ...reply, seen }, nowMs, out);
   }
   // as if it were lost; but once they are a quorum with this node's member, nobody need wait for the attempt to end
-  if (reports.isAskedAgain || reports.seen.size + 1 < quorumSize(erase.config?.seats ?? 1)) return;
+  if (reports.isAskedAgain || reports.seen.size + 1 < quorumSize(erase.config?.size ?? 1)) return;
   reports.isAskedAgain = true;
   attempt(core, erase, nowMs, out);
 }

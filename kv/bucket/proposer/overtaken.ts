@@ -47,6 +47,6 @@ export class Overtaken {
   #isDecided({ key, ballot }: Operation): boolean {
     const own = this.#shared.table.core?.keys.get(key);
     if (own === undefined || own.fast || !isLower(ballot, own.acceptedAt)) return false;
-    return own.chosen || quorumSize(this.#core.config?.seats ?? 0) <= 2;
+    return own.chosen || quorumSize(this.#core.config?.size ?? 0) <= 2;
   }
 }

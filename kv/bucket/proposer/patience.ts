@@ -66,7 +66,7 @@ export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs:
     const { phase, refused, answered, accepted, sentAtMs, wakeAtMs } = operation;
     const nacked = refused & ~idle;
     if (nacked === 0 || config === null || (phase !== 'preparing' && phase !== 'accepting')) continue;
-    if (countBits(nacked | (phase === 'accepting' ? accepted : answered)) >= quorumSize(config.seats))
+    if (countBits(nacked | (phase === 'accepting' ? accepted : answered)) >= quorumSize(config.size))
       operation.wakeAtMs = Math.min(wakeAtMs, nowMs + Math.max(limits.slowMsMax, nowMs - sentAtMs));
   }
 }
@@ -80,7 +80,7 @@ function waitBehind({ running, config, limits }: Proposer, reply: RegisterReply,
   if (valueBytes(cell) < LARGE_BYTES || config === null) return;
   for (const operation of running.values()) {
     const { phase, refused, answeredCount, sentAtMs, wakeAtMs } = operation;
-    const isAsking = (phase === 'reading' || phase === 'preparing') && answeredCount < quorumSize(config.seats);
+    const isAsking = (phase === 'reading' || phase === 'preparing') && answeredCount < quorumSize(config.size);
     if (refused === 0 && (isAsking || phase === 'accepting'))
       operation.wakeAtMs = Math.max(wakeAtMs, Math.min(nowMs + limits.attemptMs, sentAtMs + ATTEMPT_MS_MAX));
   }

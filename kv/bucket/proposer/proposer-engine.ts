@@ -10,7 +10,7 @@ import type { Self, TimerHandle } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
 import { GAVE_UP } from '../../paxos/decide.ts';
-import { sameIncarnation } from '../../paxos/quorum.ts';
+import { sameMember } from '../../paxos/quorum.ts';
 import { STEPS_MAX } from '../../paxos/tickets.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import {
@@ -37,7 +37,7 @@ import { hurryRefused, Patience, quietMs } from './patience.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import type { LocalProposer, Needs } from '../context.ts';
-import { maskOf, type BucketView } from '../../cluster/messages/view.ts';
+import { maskOf, type BucketView } from '../../membership/view.ts';
 import { readReplies, type ReplyBatch } from '../wire.ts';
 
 const TICK_MS = 2;
@@ -133,7 +133,7 @@ export class ProposerEngine implements LocalProposer {
     if (this.#isClosed) return;
     this.#patience.onReply(this.core, reply, this.#look());
     // the own acceptor's reply does not say that the wire is free, unless there is none
-    if (reply.from !== this.#ownPlace || this.core.config?.seats === 1) this.#onLate(reply.ballot.round);
+    if (reply.from !== this.#ownPlace || this.core.config?.size === 1) this.#onLate(reply.ballot.round);
     stepReply(this.core, reply, this.#nowMs, this.#effects);
     this.#pump();
   }
@@ -143,7 +143,7 @@ export class ProposerEngine implements LocalProposer {
     const config = view.configs.at(-1) ?? null;
     if (config === null) return;
     // after a restart of the cluster's process the view may come before this node's boot is known to it
-    this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameIncarnation(m, view.me));
+    this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameMember(m, view.me));
     const connected = maskOf(config, view);
     const now = this.#look();
     const isAnew = config.cluster !== this.core.config?.cluster;

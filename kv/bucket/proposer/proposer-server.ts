@@ -15,13 +15,13 @@ import {
 import { innerOf } from '../../../runtime/internal.ts';
 import { Exit, tuple } from '../../../runtime/index.ts';
 import { isViewCast } from '../../cluster/messages/call-shapes.ts';
-import type { BucketView, ViewCast } from '../../cluster/messages/view.ts';
+import type { BucketView, ViewCast } from '../../membership/view.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { castTo, CLUSTER, takeOrDrop, tellTrouble } from '../../server/cast.ts';
 import { isFlag, isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { Attachment } from '../attach.ts';
-import { KeyTable } from '../memory/key-table.ts';
+import { KeyTable } from '../../storage/keys/key-table.ts';
 import { ClientService } from './client-service.ts';
 import { dropLocal, keepLocal } from '../local.ts';
 import type { OperationCount } from './operation-counts.ts';

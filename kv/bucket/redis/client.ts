@@ -5,7 +5,7 @@
 import type { Env } from '../../../runtime/index.ts';
 import { messageOf, plainText } from '../../../runtime/internal.ts';
 import type { Config } from '../../paxos/messages.ts';
-import { isKey, PROBE_KEY } from '../storable.ts';
+import { isKey, PROBE_KEY } from '../../storage/storable.ts';
 import { readReplyOf, type Reply } from './replies.ts';
 import { hasText, RedisSettingsError, SETTINGS } from './settings.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
@@ -248,7 +248,7 @@ function readStanding(reply: Reply): Standing {
 /** Each id is there once. */
 function readWholeConfig(text: string): Config {
   const config = readConfigText(text);
-  if (new Set(idsOf(config).filter((id) => ID.test(id))).size === config.seats) return config;
+  if (new Set(idsOf(config).filter((id) => ID.test(id))).size === config.size) return config;
   throw malformed('a configuration in a Redis server');
 }
 

@@ -13,7 +13,7 @@ import { commonPart, selectsOf, type Selector } from '../selector.ts';
 import type { Names } from '../context.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
-import { SHARDS } from '../memory/sealed-table.ts';
+import { SHARDS } from '../../storage/keys/snapshot.ts';
 import { epochText, readHeadText, readUntilText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
@@ -58,7 +58,7 @@ export async function agreedOn(
   hasEnded: (key: Key, until: number) => Promise<boolean>,
 ): Promise<Uint8Array | null> {
   const fields = JSON.stringify(keys.map((key) => `k${key}`));
-  const quorum = quorumSize(config.seats);
+  const quorum = quorumSize(config.size);
   const here = config.members.flatMap(({ id }, place) => (holders[place] ? [{ id, server: holders[place] }] : []));
   const answers: Reply[] = [];
   // the others are asked only where one of these is lost

@@ -5,11 +5,11 @@
  */
 import { QuorateError, type Env, type TimerHandle } from '../../../runtime/index.ts';
 import { plainText, sleep } from '../../../runtime/internal.ts';
-import { SHARDS } from '../memory/sealed-table.ts';
+import { SHARDS } from '../../storage/keys/snapshot.ts';
 import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
-import type { BucketView } from '../../cluster/messages/view.ts';
+import type { BucketView } from '../../membership/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';
-import type { Config, Key, RecordId, RegisterRequest } from '../../paxos/messages.ts';
+import type { Config, Key, MemberId, RegisterRequest } from '../../paxos/messages.ts';
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { ForeignLog, ForeignMembers, LocalProposer, Names } from '../context.ts';
@@ -112,7 +112,7 @@ export class RedisMembers implements ForeignMembers {
     this.#upkeep?.close();
   }
 
-  async held(member: RecordId, key: Key): Promise<Uint8Array | null> {
+  async held(member: MemberId, key: Key): Promise<Uint8Array | null> {
     const server = this.#holderOf(member);
     if (server === undefined) return null;
     try {

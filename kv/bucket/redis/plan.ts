@@ -7,7 +7,7 @@
  * next configuration is the value of a write-once register of the present one. Where too few have their memory, and
  * all are there, those that were restarted go on with what their files brought back.
  */
-import { counted } from '../../cluster/list-names.ts';
+import { counted } from '../../server/list-names.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Standing } from './client.ts';
@@ -108,7 +108,7 @@ export function planStep(all: readonly Seen[], config: Config | null): Step {
   if (step !== null) return step;
   if (away === 0) return rest(`a quorum of its servers: ${TOO_MANY_LOST}`);
   const voteless = find(({ isAwake, isActive }) => !isAwake || !isActive).length;
-  if (seen.length - voteless < quorumSize(config.seats))
+  if (seen.length - voteless < quorumSize(config.size))
     return rest(`all its servers, as ${counted(voteless, 'was', 'were')} restarted or emptied: ${missing}`);
   const also = voteless === 0 ? '' : `, and ${voteless} more cannot vote since a restart or a loss of data`;
   return rest(`a quorum of its servers: ${missing}${also}`);
@@ -138,7 +138,7 @@ function planRepair(seen: readonly Seen[], find: Find, config: Config, away: num
   if (late.length > 0 && config.epoch > 1) return { kind: 'adopt', servers: late };
   const voting = find((s) => s.isAwake && isMember(s) && s.isActive);
   const joining = find((s) => s.isAwake && isMember(s) && !s.isActive);
-  const q = quorumSize(config.seats);
+  const q = quorumSize(config.size);
   // left lying, it would be decided at the next loss, and might drop a second one then
   const offered = seen.flatMap(({ standing }) =>
     standing?.config === configText(config) && standing.next !== '' ? [idsOf(readConfigText(standing.next))] : [],

@@ -13,7 +13,7 @@ import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import { fieldsOf, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../fields.ts';
+import { fieldsOf, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../../storage/fields.ts';
 
 const EPOCH_DIGITS = 8;
 const FOUNDING_DIGITS = 16;

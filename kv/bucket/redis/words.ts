@@ -1,5 +1,5 @@
 /** How the servers of a bucket stand, in words for a person. */
-import { list } from '../../cluster/list-names.ts';
+import { list } from '../../server/list-names.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { RedisServer, Standing } from './client.ts';

@@ -3,16 +3,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Sweep } from '../../../kv/bucket/acceptor/sweep.ts';
 import { createBucketContext } from '../../../kv/bucket/context.ts';
-import { foundConfig, nextConfig } from '../../../kv/cluster/config.ts';
+import { foundConfig, nextConfig } from '../../../kv/membership/config.ts';
 import { createAcceptor, type Acceptor } from '../../../kv/paxos/acceptor.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { EMPTY } from '../../../kv/paxos/change.ts';
-import type { Incarnation } from '../../../kv/paxos/messages.ts';
+import type { Member } from '../../../kv/paxos/messages.ts';
 import { adopt, merging, serveSnapshot } from '../../../kv/paxos/transfer.ts';
 import { realEnv, type Env } from '../../../runtime/env.ts';
 
 const KEYS = 40;
-const member = (n: number, boot = 1): Incarnation => ({ name: `n${n}@h`, id: `r${n}`, boot });
+const member = (n: number, boot = 1): Member => ({ name: `n${n}@h`, id: `r${n}`, boot });
 const first = foundConfig({ cluster: 'c', clusterSize: 3, members: [1, 2, 3].map((n) => member(n)), bucket: 'B' });
 
 const OPTIONS = { bucket: 'B', storage: 'memory' } as const;

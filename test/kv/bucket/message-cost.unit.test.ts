@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readSnapshot } from '../../../kv/bucket/acceptor/snapshots.ts';
-import { assertKey } from '../../../kv/bucket/storable.ts';
+import { assertKey } from '../../../kv/storage/storable.ts';
 import { beatenTerm, readBeaten } from '../../../kv/bucket/beats.ts';
 import { readConfig, readFields } from '../../../kv/bucket/config-terms.ts';
-import { fieldsOf, roundMaxOf, writeText } from '../../../kv/bucket/fields.ts';
+import { fieldsOf, roundMaxOf, writeText } from '../../../kv/storage/fields.ts';
 import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
 import { readPart } from '../../../kv/bucket/listing.ts';
 import { assertVersion } from '../../../kv/bucket/wire.ts';
-import { foundConfig } from '../../../kv/cluster/config.ts';
+import { foundConfig } from '../../../kv/membership/config.ts';
 import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
 import { decodeKey, VALUE_BYTES_MAX } from '../../../kv/key.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readSnapshot, readSnapshotAsk } from '../../../kv/bucket/acceptor/snapshots.ts';
-import { writeEntry } from '../../../kv/bucket/entry-fields.ts';
-import { fieldsOf, ROUNDS_AHEAD_MAX, writeBallot } from '../../../kv/bucket/fields.ts';
+import { writeEntry } from '../../../kv/storage/entry-fields.ts';
+import { fieldsOf, ROUNDS_AHEAD_MAX, writeBallot } from '../../../kv/storage/fields.ts';
 import {
   pushReply,
   pushRequest,

@@ -1,7 +1,7 @@
 /** Keys with lifetimes lie packed like any others, and end like those that do not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BoundKeys } from '../../../kv/bucket/memory/bound-keys.ts';
+import { BoundKeys } from '../../../kv/bucket/acceptor/bound-keys.ts';
 import { PaxosKV, Register, type PutOptions } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';

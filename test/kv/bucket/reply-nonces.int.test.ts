@@ -5,7 +5,7 @@ import { AcceptorEngine } from '../../../kv/bucket/acceptor/acceptor-engine.ts';
 import { Joining } from '../../../kv/bucket/acceptor/joining.ts';
 import type { SnapshotPage } from '../../../kv/bucket/acceptor/snapshots.ts';
 import { beatenTerm, type Beat } from '../../../kv/bucket/beats.ts';
-import { fieldsOf } from '../../../kv/bucket/fields.ts';
+import { fieldsOf } from '../../../kv/storage/fields.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import { pushReply, replyTerm, type RequestBatch } from '../../../kv/bucket/wire.ts';
 import type { SystemMessage } from '../../../kv/cluster/messages/system-messages.ts';

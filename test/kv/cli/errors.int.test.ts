@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import type { ExitName } from '../../../kv/cli/exit-codes.ts';
 import { nodeFolder } from '../../../kv/cli/local-state.ts';
-import { isLockThere, lockFolder } from '../../../kv/cluster/record/folder-lock.ts';
+import { isLockThere, lockDirectory } from '../../../kv/storage/directory-lock.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
 import { askRegister } from '../../../runtime/dist/epmd-client.ts';
@@ -294,7 +294,7 @@ test(
   async (context) => {
     const machine = await Machine.create(context);
     const folder = mkdtempSync(join(tmpdir(), 'long'.repeat(25)));
-    const lock = await lockFolder(folder);
+    const lock = await lockDirectory(folder);
     context.after(() => lock.release().then(() => rmSync(folder, { recursive: true })));
     writeFileSync(join(folder, 'record.json'), '');
     const blind = `unshare --mount sh -c 'mount -t tmpfs none /proc && exec "$@"' sh QUORATE`;

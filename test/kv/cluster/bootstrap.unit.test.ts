@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createRecord } from '../../../kv/cluster/record/record.ts';
-import { statusOf } from '../../../kv/cluster/status.ts';
+import { statusOf } from '../../../kv/membership/status.ts';
 import { World } from '../kit/cluster-world.ts';
 import { times } from '../../kit/soak.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plansFor } from '../../../kv/cluster/plan.ts';
 import { copyState, type ClusterInput } from '../../../kv/cluster/state.ts';
-import { statusOf } from '../../../kv/cluster/status.ts';
+import { statusOf } from '../../../kv/membership/status.ts';
 import type { NodeName } from '../../../kv/paxos/messages.ts';
 import { World } from '../kit/cluster-world.ts';
 

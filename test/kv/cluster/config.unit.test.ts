@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { foundConfig, nextConfig, stepBetween, stepRefusal, type ConfigStep } from '../../../kv/cluster/config.ts';
-import type { Config, Incarnation } from '../../../kv/paxos/messages.ts';
+import { foundConfig, nextConfig, stepBetween, stepRefusal, type ConfigStep } from '../../../kv/membership/config.ts';
+import type { Config, Member } from '../../../kv/paxos/messages.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 
-function member(number: number, boot = 0): Incarnation {
+function member(number: number, boot = 0): Member {
   return { name: `n${number}`, id: `id${number}`, boot };
 }
 
@@ -86,7 +86,7 @@ test('a replacement keeps the seats and the place, and merges from as many as me
   const three = found(3, 1, 2, 3);
   const next = nextConfig(three, { kind: 'replace', member: member(2, 5) });
   assert.deepEqual(next.members, [member(1), member(2, 5), member(3)]);
-  assert.deepEqual([next.seats, next.mergeSize, next.uniform, next.mergeAll], [3, 2, false, false]);
+  assert.deepEqual([next.size, next.mergeSize, next.uniform, next.mergeAll], [3, 2, false, false]);
   const two = nextConfig(found(3, 1, 2), { kind: 'replace', member: member(2, 5) });
   assert.deepEqual([two.mergeSize, two.uniform], [1, true], 'both founders hold all that was chosen, so one is enough');
 });
@@ -183,7 +183,7 @@ test('every step is recognised, and refused when it is not what the step makes',
       ['another uniform', { ...next, uniform: !next.uniform, mergeSize: next.mergeSize }],
       ['another mergeAll', { ...next, mergeAll: !next.mergeAll }],
       ['another epoch', { ...next, epoch: prev.epoch + 2 }],
-      ['two seats more', { ...next, seats: next.seats + 2 }],
+      ['two seats more', { ...next, seats: next.size + 2 }],
       ['another predecessor', { ...next, prev: { ...prev, seats: 4 } }],
       ['no predecessor', { ...next, prev: null }],
       ['another bucket', { ...next, bucket: 'Other' }],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { foundConfig, nextConfig } from '../../../kv/cluster/config.ts';
+import { foundConfig, nextConfig } from '../../../kv/membership/config.ts';
 import { createCluster, stepCluster } from '../../../kv/cluster/core.ts';
 import { ownHello } from '../../../kv/cluster/evidence.ts';
 import {
@@ -13,7 +13,7 @@ import {
 } from '../../../kv/cluster/record/record.ts';
 import type { ClusterEffect, ClusterInput, ClusterState } from '../../../kv/cluster/state.ts';
 import { helloFor, type Hello } from '../../../kv/cluster/messages/hello.ts';
-import type { Incarnation } from '../../../kv/paxos/messages.ts';
+import type { Member } from '../../../kv/paxos/messages.ts';
 import { Subscribers } from '../../../kv/cluster/subscribers.ts';
 import { LocalNode } from '../../../runtime/index.ts';
 import { assertLinearFar } from '../../supervisors/linear.ts';
@@ -108,7 +108,7 @@ test('a Hello has the configurations that its receiver lacks, however many there
 });
 
 test('while a new member merges, one that stops does not make the configuration complete (7.11)', () => {
-  const memberOf = (name: string): Incarnation => ({ name, id: name, boot: 1 });
+  const memberOf = (name: string): Member => ({ name, id: name, boot: 1 });
   const first = foundConfig({ cluster: 'c', clusterSize: 3, members: NAMES.map(memberOf), bucket: 'b' });
   const second = nextConfig(first, { kind: 'replace', member: { ...memberOf('n3'), boot: 2 } });
   const voting = (name: string, isStopping: boolean): ClusterState => {

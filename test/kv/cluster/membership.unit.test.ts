@@ -84,8 +84,8 @@ test('where one node at a time restarts or stops, everything settles again, and 
     const config = world.config('n1', BUCKET);
     const own = world.config('n1');
     assert.ok(world.isSettled(NAMES), `seed ${seed}: settled`);
-    assert.equal(config?.seats, own?.seats, `seed ${seed}: the bucket followed the cluster`);
-    assert.equal(config?.members.length, config?.seats, `seed ${seed}: every seat is taken`);
+    assert.equal(config?.size, own?.seats, `seed ${seed}: the bucket followed the cluster`);
+    assert.equal(config?.members.length, config?.size, `seed ${seed}: every seat is taken`);
   }
 });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StatusLog, type Sight } from '../../../kv/cluster/status-line.ts';
 import { STARTUP_MS } from '../../../kv/cluster/words/wait-log.ts';
-import { isAnswered } from '../../../kv/cluster/status.ts';
+import { isAnswered } from '../../../kv/membership/status.ts';
 import { Cluster, createMemoryStorage } from '../../../kv/index.ts';
 import type { ClusterStatus, MemberStatus, Quorate } from '../../../kv/index.ts';
 import { eventually, PATIENT, settled, withInside } from '../kit/cluster-inside.ts';

@@ -4,16 +4,16 @@
  * Paxos that is needed; what a quorum accepted is acknowledged, and from then on every quorum of every later
  * configuration has to show it. Rules can be left out, as negative controls.
  */
-import { hasMember, stepRefusal } from '../../../kv/cluster/config.ts';
+import { hasMember, stepRefusal } from '../../../kv/membership/config.ts';
 import type { ClusterEffect, Request } from '../../../kv/cluster/state.ts';
 import { viewOf } from '../../../kv/cluster/view-of.ts';
 import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import { isZero, ZERO } from '../../../kv/paxos/ballot.ts';
 import { NOTHING_HELD } from '../../../kv/paxos/change.ts';
-import { choice, quorumSize, sameIncarnation } from '../../../kv/paxos/quorum.ts';
+import { choice, quorumSize, sameMember } from '../../../kv/paxos/quorum.ts';
 import { adopt, merge, serveSnapshot, sourcesOf } from '../../../kv/paxos/transfer.ts';
 import type { SealedState } from '../../../kv/paxos/acceptor.ts';
-import type { Accept, Cell, Config, Incarnation, Key, NodeName } from '../../../kv/paxos/messages.ts';
+import type { Accept, Cell, Config, Member, Key, NodeName } from '../../../kv/paxos/messages.ts';
 import { World, type WorldOptions } from './cluster-world.ts';
 
 export const BUCKET = 'PaxosKV';
@@ -31,7 +31,7 @@ type Body =
   | { readonly kind: 'accept'; readonly message: Accept }
   | { readonly kind: 'accepted'; readonly key: Key; readonly e: number; readonly place: number }
   | { readonly kind: 'ask'; readonly config: Config }
-  | { readonly kind: 'state'; readonly from: Incarnation; readonly state: SealedState };
+  | { readonly kind: 'state'; readonly from: Member; readonly state: SealedState };
 
 interface Writing {
   readonly config: Config;
@@ -117,7 +117,7 @@ export class MemberWorld extends World {
     const isIn = (some: Config | null): boolean => some?.members.some((m) => m.name === name) === true;
     const isTaking = !isIn(config) && up.some(([one]) => isIn(this.config(one)));
     const left = voting.filter(([one]) => one !== name).length - (isTaking ? 1 : 0);
-    return left >= Math.max(quorumSize(config.seats), config.mergeSize);
+    return left >= Math.max(quorumSize(config.size), config.mergeSize);
   }
 
   /** Every quorum of members that vote in the newest epoch shows every acknowledged key. */
@@ -127,7 +127,7 @@ export class MemberWorld extends World {
     const members = active.filter((a) => a.epoch === e);
     const config = members[0]?.config;
     if (config === undefined || config === null) return;
-    for (const quorum of subsets(members, quorumSize(config.seats))) {
+    for (const quorum of subsets(members, quorumSize(config.size))) {
       for (const [key, since] of this.acknowledged) {
         if (since > e || choice(quorum.map((a) => a.keys.get(key) ?? NOTHING_HELD))?.cell.value === key) continue;
         this.violations.push(
@@ -150,7 +150,7 @@ export class MemberWorld extends World {
       view.me === null ||
       view.renew === 'removed' ||
       (view.renew === 'hopeless' && isBlank) ||
-      !sameIncarnation(view.me, acceptor.me);
+      !sameMember(view.me, acceptor.me);
     if (!isGivenUp) for (const config of view.configs) this.#adopt(site, config);
     if (isGivenUp || acceptor.epoch < (view.configs.at(-1)?.epoch ?? 0)) {
       this.input(name, { kind: 'bucketUp', bucket: BUCKET, boot: null });
@@ -202,7 +202,7 @@ export class MemberWorld extends World {
     const writing = this.#writing.get(key);
     if (writing === undefined || writing.config.epoch !== e) return;
     writing.places.add(place);
-    if (writing.places.size >= quorumSize(writing.config.seats)) this.acknowledged.set(key, e);
+    if (writing.places.size >= quorumSize(writing.config.size)) this.acknowledged.set(key, e);
   }
 
   #onAsk(to: NodeName, from: NodeName, site: Site, config: Config): void {

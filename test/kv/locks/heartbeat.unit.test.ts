@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { OBSERVATIONS_MAX, readBeat, type Beat } from '../../../kv/bucket/beats.ts';
-import type { BucketView } from '../../../kv/cluster/messages/view.ts';
+import type { BucketView } from '../../../kv/membership/view.ts';
 import { Heartbeat } from '../../../kv/locks/heartbeat.ts';
 import { Pulse } from '../../../kv/locks/pulse.ts';
 import { LOCK_TIMES } from '../../../kv/locks/times.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, startQuorate, type Hold, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
-import { fieldsOf, readAll, readTicket, writeBallot, writeCount, writeFlag } from '../../../kv/bucket/fields.ts';
+import { fieldsOf, readAll, readTicket, writeBallot, writeCount, writeFlag } from '../../../kv/storage/fields.ts';
 import { LOCK_SERVER } from '../../../kv/locks/messages.ts';
 import { LOCK_TIMES } from '../../../kv/locks/times.ts';
 import { simulate } from '../../../kv/testing/index.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { AcceptorDisk } from '../../../kv/bucket/disk/acceptor-disk.ts';
-import { ClusterServer } from '../../../kv/cluster/cluster-server.ts';
+import { ClusterServer } from '../../../kv/membership/cluster-server.ts';
 import { Bucket, startQuorate, waitForBucket, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';

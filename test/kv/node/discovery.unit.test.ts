@@ -1,7 +1,7 @@
 /** Nodes that are found by a name of the network, or by a function. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkClusterOptions } from '../../../kv/cluster/options.ts';
+import { checkClusterOptions } from '../../../kv/membership/options.ts';
 import { finderOf, isDiscovery, type Resolvers } from '../../../kv/node/discovery.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { until } from '../../kit/wait.ts';

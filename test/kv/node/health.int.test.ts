@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
-import { statusOf, type ClusterStatus, type MemberStatus } from '../../../kv/cluster/status.ts';
+import { statusOf, type ClusterStatus, type MemberStatus } from '../../../kv/membership/status.ts';
 import { PaxosKV, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { metricsText } from '../../../kv/node/metric-families.ts';
 import { servingUntil, STARTING } from '../../../kv/node/health.ts';

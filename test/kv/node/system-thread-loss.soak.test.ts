@@ -254,12 +254,12 @@ for (const first of [1, 2]) {
 
 const ONE_HANDLE = `
   import { closeSync, mkdtempSync, openSync, readdirSync, rmSync } from 'node:fs';
-  import { lockFolder } from '${new URL('../../../kv/cluster/record/folder-lock.js', import.meta.url).href}';
+  import { lockDirectory } from '${new URL('../../../kv/storage/directory-lock.js', import.meta.url).href}';
   const folder = mkdtempSync('${join(tmpdir(), 'quorate-lock-')}');
-  await (await lockFolder(folder)).release();
+  await (await lockDirectory(folder)).release();
   const handles = [];
   try { for (;;) handles.push(openSync('/dev/null')); } catch { closeSync(handles.pop()); }
-  const code = await lockFolder(folder).catch((error) => error.code);
+  const code = await lockDirectory(folder).catch((error) => error.code);
   handles.forEach((handle) => closeSync(handle));
   console.log(code, readdirSync(folder));
   rmSync(folder, { recursive: true });

@@ -1,7 +1,7 @@
 /** A node that reaches nobody says what its dials have found: the others may well run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { statusOf } from '../../../kv/cluster/status.ts';
+import { statusOf } from '../../../kv/membership/status.ts';
 import { startQuorate } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { tcpTransport } from '../../../runtime/transport/tcp.ts';

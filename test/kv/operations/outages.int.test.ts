@@ -1,7 +1,7 @@
 /** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proposerName } from '../../../kv/cluster/messages/view.ts';
+import { proposerName } from '../../../kv/membership/view.ts';
 import {
   Cluster,
   PaxosKV,

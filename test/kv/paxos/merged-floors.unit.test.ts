@@ -1,7 +1,7 @@
 /** A merge hands on that a key may have been forgotten, also to a member that keeps its own entry (3.13, 7.9). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nextConfig, type ConfigStep } from '../../../kv/cluster/config.ts';
+import { nextConfig, type ConfigStep } from '../../../kv/membership/config.ts';
 import { TOMBSTONE } from '../../../kv/paxos/change.ts';
 import { createChange, createCollect, type Operation } from '../../../kv/paxos/operation.ts';
 import { adopt, merge, serveSnapshot, sourcesOf } from '../../../kv/paxos/transfer.ts';

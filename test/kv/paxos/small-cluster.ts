@@ -9,7 +9,7 @@ import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
 import { createChange, type Operation } from '../../../kv/paxos/operation.ts';
 import type { Proposer, ProposerEffect, ProposerLimits } from '../../../kv/paxos/proposer-state.ts';
-import type { Cell, Config, Incarnation, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import type { Cell, Config, Member, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
 
 export interface InFlight {
   readonly proposer: number;
@@ -20,7 +20,7 @@ export interface InFlight {
 }
 
 export function configOf(members: number, e = 1): Config {
-  const M: Incarnation[] = [];
+  const M: Member[] = [];
   for (let i = 0; i < members; i++) M.push({ name: `n${i}`, id: `r${i}`, boot: 1 });
   const r = members - Math.floor(members / 2);
   return {
@@ -54,7 +54,7 @@ export class SmallCluster {
   constructor(members: number, limits?: Partial<ProposerLimits>) {
     this.config = configOf(members);
     for (let i = 0; i < members; i++) {
-      const acceptor = createAcceptor(this.config.members[i] as Incarnation, false);
+      const acceptor = createAcceptor(this.config.members[i] as Member, false);
       adopt(acceptor, this.config);
       this.acceptors.push(acceptor);
       const base = createProposer(10 * (i + 1));

@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { foundConfig, nextConfig, type ConfigStep } from '../../../kv/cluster/config.ts';
+import { foundConfig, nextConfig, type ConfigStep } from '../../../kv/membership/config.ts';
 import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import { makeCell, NOTHING_HELD } from '../../../kv/paxos/change.ts';
 import { choice } from '../../../kv/paxos/quorum.ts';
 import { adopt, merge, serveSnapshot, sourcesOf } from '../../../kv/paxos/transfer.ts';
-import type { Ballot, Config, Incarnation } from '../../../kv/paxos/messages.ts';
+import type { Ballot, Config, Member } from '../../../kv/paxos/messages.ts';
 
-const member = (name: string, boot = 1): Incarnation => ({ name, id: `id ${name}`, boot });
+const member = (name: string, boot = 1): Member => ({ name, id: `id ${name}`, boot });
 
 class Members {
   config: Config;
@@ -23,7 +23,7 @@ class Members {
   }
 
   /** A new boot, blank, that adopts what there is. */
-  join(who: Incarnation): Acceptor {
+  join(who: Member): Acceptor {
     const acceptor = createAcceptor(who, false);
     this.acceptors.set(who.name, acceptor);
     adopt(acceptor, this.config);
@@ -129,7 +129,7 @@ test('a reset by force keeps the highest acceptance that a survivor holds, a fas
   members.accept('a', 'fast', 3, 1, true);
   members.accept('b', 'fast', 4, 1, true);
   members.decide({ kind: 'force', members: [member('a'), member('b')] });
-  assert.equal(members.config.seats, 3);
+  assert.equal(members.config.size, 3);
   for (const name of ['a', 'b']) adopt(members.at(name), members.config);
   members.merge('a', 'b');
   members.merge('b', 'a');

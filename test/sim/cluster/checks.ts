@@ -64,7 +64,7 @@ export class Checks {
         return members.length === seats || others.length >= Math.min(members.length, mergeSize + 1);
       }
       // the bucket may be following the cluster to more seats, likewise; an empty one counts as a member that is lost
-      const following = this.#own !== null && this.#own.seats > config.seats ? Math.ceil((config.seats + 1) / 2) : 0;
+      const following = this.#own !== null && this.#own.seats > config.size ? Math.ceil((config.size + 1) / 2) : 0;
       return others.length >= Math.max(config.mergeSize, config.prev?.mergeSize ?? 0, following);
     };
     for (const [bucket, newest] of this.#newest) if (!isSpare(newest, bucket)) return false;

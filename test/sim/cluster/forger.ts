@@ -3,7 +3,7 @@
  * round that runs there, that all was taken and accepted. It knows all but what a proposer tells only the members that
  * it asks.
  */
-import { fieldsOf } from '../../../kv/bucket/fields.ts';
+import { fieldsOf } from '../../../kv/storage/fields.ts';
 import type { RegisterReply } from '../../../kv/paxos/messages.ts';
 import type { BucketContext } from './system.ts';
 import type { Site, World } from './world.ts';

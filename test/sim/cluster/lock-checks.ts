@@ -2,7 +2,7 @@
  * What must hold of locks after every event, by what their holders believe and by what the members' tables say: one
  * holder, tokens that grow, and the order of the queue.
  */
-import type { KeyTable } from '../../../kv/bucket/memory/key-table.ts';
+import type { KeyTable } from '../../../kv/storage/keys/key-table.ts';
 import { compareBallots, describeBallot, isLower, sameBallot, tokenOf } from '../../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, KeyedEntry, Ticket } from '../../../kv/paxos/messages.ts';
 import { ticketsOf } from '../../../kv/paxos/tickets.ts';

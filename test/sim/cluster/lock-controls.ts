@@ -38,7 +38,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'base-of-one',
     '10.5: a holder goes on only while a quorum hears its node',
     'kv/locks/pulse',
-    'times[quorumSize(config.seats) - 1]',
+    'times[quorumSize(config.size) - 1]',
     'times[0]',
   ),
   {

@@ -13,7 +13,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: one(
       'attempt',
       'operation.okCount === config.members.length) {',
-      'operation.okCount >= quorumSize(config.seats)) {',
+      'operation.okCount >= quorumSize(config.size)) {',
     ),
   },
   {
@@ -51,7 +51,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     seeds: { scenario: 'one-configuration', most: 100 },
     replacements: one(
       'decide',
-      'countObservations(life, replies) >= quorumSize(config.seats)',
+      'countObservations(life, replies) >= quorumSize(config.size)',
       'countObservations(life, replies) >= 1',
     ),
   },
@@ -67,8 +67,8 @@ export const ROUND_CONTROLS: readonly Control[] = [
     seeds: { scenario: 'one-configuration', most: 300 },
     replacements: one(
       'quorum',
-      'count >= (chosen.fast ? config.members.length : quorumSize(config.seats))',
-      'count >= quorumSize(config.seats)',
+      'count >= (chosen.fast ? config.members.length : quorumSize(config.size))',
+      'count >= quorumSize(config.size)',
     ),
   },
   {
@@ -119,7 +119,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: one(
       'attempt',
       'operation.acceptedCount === config.members.length',
-      'operation.acceptedCount >= quorumSize(config.seats)',
+      'operation.acceptedCount >= quorumSize(config.size)',
     ),
   },
   {
@@ -254,7 +254,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: one(
       'attempt',
       'operation.okCount === config.members.length) {',
-      'operation.okCount >= Math.ceil((3 * config.seats) / 4)) {',
+      'operation.okCount >= Math.ceil((3 * config.size) / 4)) {',
     ),
   },
   {

@@ -13,10 +13,10 @@ import { placeOf, quorumSize } from '../../../kv/paxos/quorum.ts';
 import type { Acceptor, AcceptorEffect, SealedState } from '../../../kv/paxos/acceptor.ts';
 import { bindOf, type Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
-import type { Ballot, Bind, Cell, Config, Incarnation, Lifetime, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import type { Ballot, Bind, Cell, Config, Member, Lifetime, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
-import type { ConfigStep } from '../../../kv/cluster/config.ts';
+import type { ConfigStep } from '../../../kv/membership/config.ts';
 import type { ShellRule } from '../controls/control.ts';
 import type { Cores } from '../cores.ts';
 import type { HistoryOperation, Value } from '../linearizable.ts';
@@ -36,7 +36,7 @@ interface Actor {
 }
 
 /** The member of that letter, as configurations list it. */
-export function incarnationOf(name: string): Incarnation {
+export function incarnationOf(name: string): Member {
   return { name, id: `record of ${name}`, boot: 1 };
 }
 

@@ -1,7 +1,7 @@
 /** Short words for writing scenarios down. */
-import { foundConfig } from '../../../kv/cluster/config.ts';
+import { foundConfig } from '../../../kv/membership/config.ts';
 import { incarnation, memberName } from './names.ts';
-import type { ConfigStep } from '../../../kv/cluster/config.ts';
+import type { ConfigStep } from '../../../kv/membership/config.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Replacement } from '../cores.ts';
 import type { OperationPlan, PrefixStep, Variant } from './scenario.ts';

@@ -7,7 +7,7 @@ import { compareBallots, isLower, sameBallot } from '../../../kv/paxos/ballot.ts
 import { ballotText, cellText, Interner } from './intern.ts';
 import { NO_REPLY } from './words.ts';
 import type { Acceptor, AcceptorEffect, SealedState } from '../../../kv/paxos/acceptor.ts';
-import type { Config, Entry, Incarnation, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import type { Config, Entry, Member, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Cores } from '../cores.ts';
 import type { Words } from './words.ts';
 
@@ -38,7 +38,7 @@ const CLOCK = 1_000_000;
 export class Members {
   readonly #cores: Cores;
   readonly #words: Words;
-  readonly #incarnations: readonly Incarnation[];
+  readonly #incarnations: readonly Member[];
   readonly #states: Interner<Acceptor> = new Interner('states of members');
   readonly #sealed: Interner<SealedState> = new Interner('sealed states');
   readonly #steps: Map<number, MemberStep> = new Map();
@@ -46,14 +46,14 @@ export class Members {
   readonly #needs: Map<number, number> = new Map();
   readonly #adoptions: Map<string, AdoptStep> = new Map();
 
-  constructor(cores: Cores, words: Words, incarnations: readonly Incarnation[]) {
+  constructor(cores: Cores, words: Words, incarnations: readonly Member[]) {
     this.#cores = cores;
     this.#words = words;
     this.#incarnations = incarnations;
   }
 
   blank(member: number): number {
-    return this.#keep(this.#cores.createAcceptor(this.#incarnations[member] as Incarnation, false));
+    return this.#keep(this.#cores.createAcceptor(this.#incarnations[member] as Member, false));
   }
 
   at(state: number): Acceptor {
@@ -159,7 +159,7 @@ export class Members {
 
   #copy(state: number, member: number): Acceptor {
     const acceptor = this.at(state);
-    const me = this.#incarnations[member] as Incarnation;
+    const me = this.#incarnations[member] as Member;
     const keys = new PlainEntries();
     const entry = acceptor.keys.get(KEY);
     if (entry !== undefined) keys.set(KEY, { ...entry });

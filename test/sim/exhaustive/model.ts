@@ -17,7 +17,7 @@ import { ENDED, UNSTARTED } from './proposal-step.ts';
 import { Proposals } from './proposals.ts';
 import { copyMember, copyState, decode, encodeHead, encodeMember, initialState, join, withNumber } from './state.ts';
 import { NO_REPLY, Words } from './words.ts';
-import type { Config, Incarnation } from '../../../kv/paxos/messages.ts';
+import type { Config, Member } from '../../../kv/paxos/messages.ts';
 import type { Cores } from '../cores.ts';
 import type { MemberStep } from './members.ts';
 import type { ProposalStep } from './proposal-step.ts';
@@ -270,7 +270,7 @@ export class Model {
       const at = memberNumber(name);
       if (at === m || (state.members[at] as MemberState).accepted.includes(offer)) count += 1;
     });
-    return count >= (fast ? config.members.length : quorumSize(config.seats));
+    return count >= (fast ? config.members.length : quorumSize(config.size));
   }
 
   /** What the member holds now may end at any time, also when it does not hold it any more. */
@@ -329,7 +329,7 @@ function forgetAcceptance(state: State, m: number, offer: number): void {
   state.members[m] = { ...copyMember(member), accepted: member.accepted.filter((other) => other !== offer) };
 }
 
-function membersOf(configs: readonly Config[]): readonly Incarnation[] {
+function membersOf(configs: readonly Config[]): readonly Member[] {
   const names = new Set(configs.flatMap((config) => config.members.map(({ name }) => name)));
   return Array.from({ length: names.size }, (_, member) => incarnation(member));
 }

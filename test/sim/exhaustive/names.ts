@@ -1,11 +1,11 @@
 /** Members of a search have numbers; configurations know them by these incarnations. */
-import type { Incarnation } from '../../../kv/paxos/messages.ts';
+import type { Member } from '../../../kv/paxos/messages.ts';
 
 export function memberName(member: number): string {
   return `m${member}`;
 }
 
-export function incarnation(member: number): Incarnation {
+export function incarnation(member: number): Member {
   return { name: memberName(member), id: `record${member}`, boot: 1 };
 }
 

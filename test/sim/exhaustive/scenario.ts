@@ -1,5 +1,5 @@
 /** What a search is given: members, operations with the rounds of their attempts, and what else may happen. */
-import type { ConfigStep } from '../../../kv/cluster/config.ts';
+import type { ConfigStep } from '../../../kv/membership/config.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Replacement } from '../cores.ts';
 

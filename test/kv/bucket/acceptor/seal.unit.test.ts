@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fieldsOf } from '../../../../kv/bucket/fields.ts';
+import { fieldsOf } from '../../../../kv/storage/fields.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import {
   pushRequest,
@@ -14,7 +14,7 @@ import {
   sealOf,
   type Asked,
 } from '../../../../kv/bucket/wire.ts';
-import type { Ballot, Cell, Config, Incarnation, RegisterReply } from '../../../../kv/paxos/messages.ts';
+import type { Ballot, Cell, Config, Member, RegisterReply } from '../../../../kv/paxos/messages.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
@@ -27,7 +27,7 @@ test('a member refuses what was meant for another cluster, another boot or anoth
     assert.ok(a && b);
     const acceptor = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor?.core;
     const config = acceptor?.config as Config;
-    const me = acceptor?.me as Incarnation;
+    const me = acceptor?.me as Member;
     const bucket = 'PaxosKV';
     const strange = [
       sealOf('another', bucket, me),

@@ -11,11 +11,11 @@ import {
   Snapshots,
   type SnapshotPage,
 } from '../../../../kv/bucket/acceptor/snapshots.ts';
-import type { BucketView } from '../../../../kv/cluster/messages/view.ts';
-import { foundConfig, nextConfig } from '../../../../kv/cluster/config.ts';
+import type { BucketView } from '../../../../kv/membership/view.ts';
+import { foundConfig, nextConfig } from '../../../../kv/membership/config.ts';
 import { createAcceptor, stepAcceptor, type Acceptor } from '../../../../kv/paxos/acceptor.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
-import type { Incarnation } from '../../../../kv/paxos/messages.ts';
+import type { Member } from '../../../../kv/paxos/messages.ts';
 import { adopt } from '../../../../kv/paxos/transfer.ts';
 import { decodeTerm, encodeTerm, termToText } from '../../../../runtime/codec/terms.ts';
 import { decodeValue } from '../../../../kv/key.ts';
@@ -28,9 +28,9 @@ import { Pid } from '../../../../runtime/term/pid.ts';
 import { Ref } from '../../../../runtime/term/ref.ts';
 
 const NODE = nameAtom('n2@h');
-const [one, two]: readonly Incarnation[] = [1, 2].map((n) => ({ name: `n${n}@h`, id: `r${n}`, boot: 1 }));
-const first = foundConfig({ cluster: 'c', clusterSize: 2, members: [one, two] as Incarnation[], bucket: 'B' });
-const next = nextConfig(first, { kind: 'replace', member: { ...(two as Incarnation), boot: 2 } });
+const [one, two]: readonly Member[] = [1, 2].map((n) => ({ name: `n${n}@h`, id: `r${n}`, boot: 1 }));
+const first = foundConfig({ cluster: 'c', clusterSize: 2, members: [one, two] as Member[], bucket: 'B' });
+const next = nextConfig(first, { kind: 'replace', member: { ...(two as Member), boot: 2 } });
 
 const keyOf = (i: number): string => termToText(i);
 
@@ -56,7 +56,7 @@ class Transfer {
     now: () => this.nowMs,
     setTimer: (_ms, fn) => ((this.goOn = fn), { cancel: () => (this.goOn = null) }),
   };
-  readonly #acceptor: Acceptor = createAcceptor(one as Incarnation, false);
+  readonly #acceptor: Acceptor = createAcceptor(one as Member, false);
   #snapshots: Snapshots;
   #watched: { readonly ref: Ref; readonly target: RemoteName } | null = null;
   #refs = 0;
@@ -231,7 +231,7 @@ test('a member pauses between its pages while others write, and only then', () =
 });
 
 test('only members are served, and each has one copy at most', () => {
-  const acceptor = createAcceptor(one as Incarnation, false);
+  const acceptor = createAcceptor(one as Member, false);
   for (const config of [first, next]) adopt(acceptor, config);
   const copies: number[] = [];
   const snapshots = new Snapshots(realEnv, acceptor, (_to, term) =>

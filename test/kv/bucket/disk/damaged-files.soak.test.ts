@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { checkClusterOptions } from '../../../../kv/cluster/options.ts';
+import { checkClusterOptions } from '../../../../kv/membership/options.ts';
 import { removeRecord } from '../../../../kv/cluster/record/record-file.ts';
 import { until } from '../../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';

@@ -4,7 +4,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writ
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { frameOf } from '../../../../kv/bucket/disk/batches.ts';
+import { frameOf } from '../../../../kv/storage/batches.ts';
 import { mountDisk, mountDrive, mountThinDrive, skipWithoutDrives, skipWithoutMounts } from '../../../kit/machine.ts';
 import { isSoak, unlessSoak } from '../../../kit/soak.ts';
 import { until } from '../../../kit/wait.ts';

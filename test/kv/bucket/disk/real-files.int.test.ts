@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { frameOf, readBatches } from '../../../../kv/bucket/disk/batches.ts';
+import { frameOf, readBatches } from '../../../../kv/storage/batches.ts';
 import { recover } from '../../../../kv/bucket/disk/recover.ts';
-import { lockFolder } from '../../../../kv/cluster/record/folder-lock.ts';
+import { lockDirectory } from '../../../../kv/storage/directory-lock.ts';
 import { Bucket, PaxosKV, type Quorate } from '../../../../kv/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { makeFolder, openFolder, type Folder } from '../../../../runtime/files.ts';
@@ -264,11 +264,11 @@ test('a folder is given free also when its lock cannot be removed', async (t) =>
   t.after(() => rm(place, { recursive: true }));
   const [folder, aside] = [join(place, 'state'), join(place, 'aside')];
   await mkdir(folder);
-  const lock = await lockFolder(folder);
+  const lock = await lockDirectory(folder);
   await rename(folder, aside);
   await writeFile(folder, '');
   await lock.release();
-  await (await lockFolder(aside)).release();
+  await (await lockDirectory(aside)).release();
 });
 
 test('the name of each folder that is made is synced, also after that has failed once', async (t) => {

@@ -14,7 +14,7 @@ import { io } from '../../../../runtime/io/io.ts';
 import { createRecord, takeBoot } from '../../../../kv/cluster/record/record.ts';
 import { hasValues, openRecordFile, removeRecord, resetCommandFor } from '../../../../kv/cluster/record/record-file.ts';
 import { RecordKeeper } from '../../../../kv/cluster/record/record-keeper.ts';
-import { defaultDataDir } from '../../../../kv/cluster/record/data-directory.ts';
+import { defaultDataDir } from '../../../../kv/storage/default-directory.ts';
 import { startQuorate } from '../../../../kv/index.ts';
 import { createFifo } from '../../../kit/fifo.ts';
 import { freePort } from '../../../kit/ports.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { foundConfig, nextConfig } from '../../../../kv/cluster/config.ts';
+import { foundConfig, nextConfig } from '../../../../kv/membership/config.ts';
 import { createCluster, stepCluster } from '../../../../kv/cluster/core.ts';
 import { ownHello, stateHolders } from '../../../../kv/cluster/evidence.ts';
 import { explainBucket, explainCluster } from '../../../../kv/cluster/words/explain.ts';
@@ -19,7 +19,7 @@ import {
   voteOn,
   type BootRecord,
 } from '../../../../kv/cluster/record/record.ts';
-import type { Ballot, Config, Incarnation } from '../../../../kv/paxos/messages.ts';
+import type { Ballot, Config, Member } from '../../../../kv/paxos/messages.ts';
 
 const blank = createRecord('n1', 'id1');
 const c1 = foundConfig({ cluster: 'c', clusterSize: 3, members: [member(1), member(2)] });
@@ -27,11 +27,11 @@ const other = foundConfig({ cluster: 'd', clusterSize: 3, members: [member(1), m
 const c2 = nextConfig(c1, { kind: 'fill', member: member(3) });
 const b1 = bucketConfig([member(1, 1), member(2, 1)]);
 
-function member(number: number, boot = 0): Incarnation {
+function member(number: number, boot = 0): Member {
   return { name: `n${number}`, id: `id${number}`, boot };
 }
 
-function bucketConfig(members: readonly Incarnation[]): Config {
+function bucketConfig(members: readonly Member[]): Config {
   return foundConfig({ cluster: 'c', clusterSize: 3, members, bucket: 'B' });
 }
 

@@ -1,0 +1,68 @@
+/** The steps from one configuration of the cluster to the next (PROTOCOL.md, 7). */
+import type { Config, Member, MemberId } from '../paxos/messages.ts';
+import { transferQuorum } from '../paxos/transfer.ts';
+import type { ClusterConfig, StorageKind } from '../storage/hard-state.ts';
+
+export type Step =
+  /** Gives a vacant vote to a node, or a new vote if `grows` is set. */
+  | { readonly kind: 'add'; readonly member: Member; readonly grows: boolean }
+  /** Removes a member together with its vote. */
+  | { readonly kind: 'remove'; readonly id: MemberId }
+  /** The member may replace itself: under a new node name, or after it has lost its tables. */
+  | { readonly kind: 'replace'; readonly id: MemberId; readonly member: Member }
+  /** Adds or removes one vacant vote. */
+  | { readonly kind: 'resize'; readonly by: 1 | -1 }
+  /** Deletes the keys of a bucket on all members. */
+  | { readonly kind: 'destroy'; readonly bucket: string }
+  /** Continues with empty tables after every member of a memory cluster has restarted. */
+  | { readonly kind: 'restart'; readonly members: readonly Member[] };
+
+/** A forced epoch skips this many, so that it is newer than any epoch that the lost members may have decided. */
+const FORCED_EPOCHS = 1_000_000;
+
+export function firstConfig(
+  cluster: string,
+  size: number,
+  members: readonly Member[],
+  storage: StorageKind,
+): ClusterConfig {
+  return { cluster, epoch: 1, size, members, syncEpoch: 1, resetEpoch: 0, prev: null, storage, destroyed: [] };
+}
+
+export function nextConfig(prev: ClusterConfig, step: Step): ClusterConfig {
+  const epoch = prev.epoch + 1;
+  const next = { ...prev, epoch, prev: withoutHistory(prev), ...changesOf(prev, step, epoch) };
+  // Fewer sources suffice from now on, so values that older epochs chose need more copies.
+  return transferQuorum(next) < transferQuorum(prev) ? { ...next, syncEpoch: epoch } : next;
+}
+
+function changesOf({ size, members, destroyed }: ClusterConfig, step: Step, epoch: number): Partial<ClusterConfig> {
+  switch (step.kind) {
+    case 'add':
+      return { size: step.grows ? size + 1 : size, members: [...members, step.member] };
+    case 'remove':
+      return { size: size - 1, members: members.filter(({ id }) => id !== step.id) };
+    case 'replace':
+      return { members: members.map((member) => (member.id === step.id ? step.member : member)) };
+    case 'resize':
+      return { size: size + step.by };
+    case 'destroy':
+      return { destroyed: [...destroyed.filter(({ bucket }) => bucket !== step.bucket), { bucket: step.bucket, epoch }] };
+    case 'restart':
+      return { members: step.members, syncEpoch: epoch, resetEpoch: epoch };
+  }
+}
+
+/**
+ * The result of `force-reset`, which one node adopts without a vote. `random` is in [0, 1). It orders two resets that
+ * were made independently: the higher epoch wins.
+ */
+export function forcedConfig(prev: ClusterConfig, members: readonly Member[], random: number): ClusterConfig {
+  const epoch = (Math.floor(prev.epoch / FORCED_EPOCHS) + 1) * FORCED_EPOCHS + Math.floor((random * FORCED_EPOCHS) / 2);
+  const size = Math.min(prev.size, 2 * members.length - 1);
+  return { ...prev, epoch, size, members, syncEpoch: epoch, resetEpoch: epoch, prev: withoutHistory(prev) };
+}
+
+function withoutHistory({ cluster, epoch, size, members, syncEpoch, resetEpoch }: Config): Config {
+  return { cluster, epoch, size, members, syncEpoch, resetEpoch, prev: null };
+}
