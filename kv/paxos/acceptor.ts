@@ -104,19 +104,21 @@ function refuse(acceptor: Acceptor, message: RegisterRequest, effects: AcceptorE
 
 function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): void {
   if (m.ballot.round > acceptor.clock) acceptor.clock = m.ballot.round;
+  // A removed member alone has accepted Z, all remaining members take Y fast, and a state transfer then puts Z over Y.
+  const fast = acceptor.isComplete ? m.fast : null;
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
     if (isLower(m.ballot, acceptor.floor)) return nack(acceptor, m.ballot, acceptor.floor, effects);
-    const entry = createEntry(acceptor, m.ballot, m.fast === null ? ZERO : m.ballot, m.fast !== null, m.fast);
+    const entry = createEntry(acceptor, m.ballot, fast === null ? ZERO : m.ballot, fast !== null, fast);
     acceptor.keys.set(m.key, entry);
-    if (m.fast !== null) watch(m.key, null, m.fast, effects);
+    if (fast !== null) watch(m.key, null, fast, effects);
     return promise(acceptor, m, entry, effects);
   }
   if (isLower(m.ballot, known.promised)) return nack(acceptor, m.ballot, known.promised, effects);
   // Only promised so far, and for less: a fast value is still fine. Over an acceptance never.
-  if (m.fast !== null && isZero(known.acceptedAt) && isLower(known.promised, m.ballot)) {
-    take(acceptor, known, m.ballot, m.ballot, true, m.fast);
-    watch(m.key, null, m.fast, effects);
+  if (fast !== null && isZero(known.acceptedAt) && isLower(known.promised, m.ballot)) {
+    take(acceptor, known, m.ballot, m.ballot, true, fast);
+    watch(m.key, null, fast, effects);
     return promise(acceptor, m, known, effects);
   }
   known.promised = m.ballot;
