@@ -28,7 +28,7 @@ function rememberOnly(history: number): readonly Replacement[] {
 }
 
 const QUORUM_OF_ONE: readonly Replacement[] = [
-  { module: 'quorum', from: 'return Math.floor(seats / 2) + 1', to: 'return 1' },
+  { module: 'quorum', from: 'return Math.floor(size / 2) + 1', to: 'return 1' },
 ];
 
 interface Shape {
@@ -82,8 +82,7 @@ function knobsOf(shape: Shape, seed: number): Knobs {
 function controlNamed(name: string): Control {
   const control = findControl(name);
   if (control === undefined) throw new UsageError(`no control is called '${name}'; --controls lists them`);
-  if (control.test === undefined) return control;
-  throw new UsageError(`'${name}' is not a rule of the cores: test/${control.test} switches it off`);
+  return control;
 }
 
 async function runShape(shape: Shape, seed: number, options: ScenarioOptions): Promise<ScenarioReport> {
@@ -154,16 +153,16 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
     surplus: 1,
     steps: 1,
     flux: 1,
-    seatsMin: 3,
-    seatsMax: 4,
+    sizeMin: 3,
+    sizeMax: 4,
   })),
   looping('membership/c2p2k2.flux', 'acceptors join and leave all the time, three to four and back', (random) => ({
     ...lossy(random),
     surplus: 2,
     steps: 12,
     flux: 1,
-    seatsMin: 3,
-    seatsMax: 4,
+    sizeMin: 3,
+    sizeMax: 4,
     faultsMs: 800,
     rounds: 25,
   })),
@@ -172,8 +171,8 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
     surplus: 2,
     outside: 1,
     steps: 8,
-    seatsMin: 2,
-    seatsMax: 4,
+    sizeMin: 2,
+    sizeMax: 4,
     faultsMs: 800,
   })),
   looping('duplicating/c2p2k2', 'messages arrive twice, and late', (random) => ({
@@ -241,6 +240,24 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
       straggling: 0.2,
       stragglingMsMax: 400,
       faultsMs: 900,
+    }),
+  }),
+  scenario({
+    name: 'transfers',
+    about: 'slow state transfers in quick succession, while keys are written, erased and purged',
+    draw: (random) => ({
+      ...drawOneConfiguration(random),
+      ...(random.chance(0.5) ? { members: 3, filled: 3 } : { members: 5, filled: 5 }),
+      surplus: 2,
+      keys: random.pick([1, 3, 8]),
+      operations: 50,
+      bound: 0.8,
+      forgets: 1,
+      steps: 10,
+      amnesia: random.below(3),
+      restarts: random.below(4),
+      transferMsMax: random.pick([30, 150]),
+      faultsMs: 800,
     }),
   }),
   scenario({

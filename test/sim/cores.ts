@@ -20,10 +20,10 @@ export type Cores = typeof AcceptorModule &
   typeof OperationModule &
   typeof ProposerModule &
   typeof TransferModule &
-  Pick<typeof ConfigModule, 'nextConfig' | 'stepRefusal'>;
+  typeof ConfigModule;
 
 export interface Replacement {
-  /** Of `kv/paxos`, or `config` of `kv/cluster`. */
+  /** Of `kv/paxos`, or `config` of `kv/membership`. */
   readonly module: string;
   readonly from: string;
   readonly to: string;
@@ -35,7 +35,7 @@ const MODULES = [
   'paxos/operation',
   'paxos/proposer',
   'paxos/transfer',
-  'cluster/config',
+  'membership/config',
 ] as const;
 const COMPILED = fileURLToPath(new URL('../../kv/', import.meta.url));
 const RUNTIME = new URL('../../runtime/', import.meta.url);
@@ -45,15 +45,15 @@ export async function loadCores(replacements: readonly Replacement[] = []): Prom
   const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'));
   try {
     cpSync(join(COMPILED, 'paxos'), join(folder, 'paxos'), { recursive: true });
-    mkdirSync(join(folder, 'cluster'));
+    mkdirSync(join(folder, 'membership'));
     // The runtime is not copied: the copy's imports of it lead to the original.
-    for (const name of ['cluster/config.js', 'key-map.js']) {
+    for (const name of ['membership/config.js', 'key-map.js']) {
       const text = readFileSync(join(COMPILED, name), 'utf8');
       writeFileSync(join(folder, name), text.replaceAll(/(?:\.\.\/)+runtime\//g, RUNTIME.href));
     }
     writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
     for (const { module, from, to } of replacements) {
-      replaceOnce(join(folder, module === 'config' ? 'cluster' : 'paxos', `${module}.js`), from, to);
+      replaceOnce(join(folder, module === 'config' ? 'membership' : 'paxos', `${module}.js`), from, to);
     }
     return await importFrom(`${folder}/`);
   } finally {

@@ -1,7 +1,7 @@
 /** Cells, messages and histories in words, for traces and violations. */
 import { historyOf } from '../../kv/paxos/change.ts';
 import { describeBallot, isZero } from '../../kv/paxos/ballot.ts';
-import type { Cell, Member, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
+import type { Cell, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import type { HistoryOperation } from './linearizable.ts';
 
 export function describeCell(cell: Cell | null): string {
@@ -37,9 +37,4 @@ export function describeReply(reply: RegisterReply): string {
   if (reply.kind !== 'promise' && reply.kind !== 'state') return head;
   const chosen = reply.chosen ? ' chosen' : '';
   return `${head} holding ${reply.fast ? 'fast ' : ''}${describeBallot(reply.acceptedAt)} ${describeCell(reply.cell)}${chosen}`;
-}
-
-/** One string per incarnation. */
-export function incarnationKey({ name, id, boot }: Member): string {
-  return `${name}#${boot}#${id}`;
 }

@@ -47,15 +47,18 @@ export class Faults {
 
   #loseState(random: Random): void {
     const node = this.#up(random, (one) => this.#world.membership.canLose(one));
-    if (node !== undefined) this.#crash(node, random.between(1, 80));
+    if (node === undefined) return;
+    if (random.chance(0.5)) return this.#crash(node, random.between(1, 80));
+    this.#world.trace(node.index, 'member loses its tables');
+    node.member.loseTables();
   }
 
-  /** Everybody who ever had a seat goes; those who never had stay, with the operations that they have begun. */
+  /** Every present and former member crashes. The other nodes keep running, and so do their operations. */
   #blackout(random: Random): void {
     this.#world.membership.onBlackout();
     for (const node of this.#world.nodes) {
       const downMs = random.between(1, 80);
-      if (node.isUp && this.#world.membership.hadSeat(node)) this.#crash(node, downMs);
+      if (node.isUp && this.#world.membership.wasMember(node)) this.#crash(node, downMs);
     }
   }
 

@@ -1,26 +1,17 @@
 /** The judges of the simulation find what is wrong when it is shown to them by hand. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { firstConfig } from '../../kv/membership/config.ts';
+import { createAcceptor } from '../../kv/paxos/acceptor.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
-import { makeCell } from '../../kv/paxos/change.ts';
+import { makeCell, NOTHING_HELD } from '../../kv/paxos/change.ts';
 import { Histories } from './histories.ts';
 import { Invariants, Violation } from './invariants.ts';
-import type { Ballot, Cell, Config, Member } from '../../kv/paxos/messages.ts';
+import type { Ballot, Cell, Entry, Member } from '../../kv/paxos/messages.ts';
 
 const ballot = (r: number, e = 1): Ballot => ({ epoch: e, round: r, proposer: 1 });
-const member = (name: string, boot = 1): Member => ({ name, id: name, boot });
-const M = ['a', 'b', 'c'].map((name) => member(name));
-const first: Config = {
-  cluster: 'c',
-  epoch: 1,
-  seats: 3,
-  members: M,
-  mergeSize: 2,
-  uniform: true,
-  mergeAll: false,
-  prev: null,
-};
-const second: Config = { ...first, epoch: 2, members: [member('d'), ...M.slice(1)], prev: first };
+const member = (name: string): Member => ({ name, id: name });
+const first = firstConfig('c', 3, ['a', 'b', 'c'].map(member), 'memory');
 
 const created = (id: number, b: Ballot): Cell => makeCell({ live: true, value: [id], bind: null }, null, b);
 const changed = (before: Cell, id: number, b: Ballot): Cell =>
@@ -61,7 +52,7 @@ describe('the rumour of what was observed', () => {
   it('is contradicted by an erased incarnation that is read again', () => {
     const { histories, invariants } = judges();
     observe(histories, 10, old);
-    for (const who of M) invariants.onObservation('k', old.created, who);
+    for (const who of first.members) invariants.onObservation('k', old.created, who);
     invariants.onEraseProposed('k', old.created, 1);
     observe(histories, 11, erased(old, ballot(7)));
     assert.throws(() => observe(histories, 12, old), Violation);
@@ -91,24 +82,17 @@ describe('the invariants', () => {
     assert.throws(() => invariants.onEraseProposed('k', ballot(2), 1), Violation);
   });
 
-  it('refuse votes of members that are not active, and of those whom the configuration does not list', () => {
+  it('refuse r complete members that all lack a chosen value', () => {
     const { invariants } = judges();
-    assert.throws(() => invariants.onVote(member('a'), 1), Violation);
-    invariants.onActive(member('a'), 1);
-    invariants.onVote(member('a'), 1);
-    assert.throws(() => invariants.onActive(member('a', 2), 1), Violation);
-  });
-
-  it('refuse a merge from too few, from unsealed members, and from members that were not active', () => {
-    const { invariants } = judges();
-    for (const who of M.slice(0, 2)) invariants.onActive(who, 1);
-    invariants.onConfig(second);
-    const [a, b, c] = M.map((from) => ({ from, epoch: 2 }));
-    assert.ok(a !== undefined && b !== undefined && c !== undefined);
-    invariants.onMerge(member('d'), second, [a, b]);
-    assert.throws(() => invariants.onMerge(member('d'), second, [a]), Violation);
-    assert.throws(() => invariants.onMerge(member('d'), second, [a, { ...b, epoch: 1 }]), Violation);
-    assert.throws(() => invariants.onMerge(member('d'), second, [a, c]), Violation);
+    const [b, cell] = [ballot(1), created(1, ballot(1))];
+    const entry: Entry = { ...NOTHING_HELD, promised: b, acceptedAt: b, cell, acceptedEpoch: 1, seen: [] };
+    invariants.onOffer('k', b, false, cell);
+    for (const name of 'ab') invariants.onAccepted('k', entry, member(name));
+    const acceptors = first.members.map((one) => createAcceptor(one, false));
+    acceptors[0]?.keys.set('k', entry);
+    assert.throws(() => invariants.checkCopies(first, acceptors), Violation);
+    acceptors[1]?.keys.set('k', entry);
+    invariants.checkCopies(first, acceptors);
   });
 
   it('refuse one ballot for two attempts, two cells for one ballot, and an acceptance that nobody offered', () => {
@@ -144,7 +128,7 @@ describe('the invariants', () => {
         floorBefore: ZERO,
         seen: [],
       };
-      for (const who of M.slice(0, 2)) invariants.onAccepted('k', entry, who);
+      for (const who of first.members.slice(0, 2)) invariants.onAccepted('k', entry, who);
     };
     const one = created(1, ballot(1));
     const gone = erased(one, ballot(2));

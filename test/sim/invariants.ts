@@ -1,12 +1,13 @@
 /**
- * The watcher of the registers: sees every offer, acceptance, observation, snapshot and merge, and throws a `Violation`
+ * The watcher of the registers: sees every offer, acceptance, observation and configuration, and throws a `Violation`
  * at the first one that breaks the protocol's invariants (PROTOCOL.md, 9). What clients may see of it is
  * judged in `histories.ts`.
  */
 import { historyOf } from '../../kv/paxos/change.ts';
-import { compareBallots, describeBallot, isLower, isZero, sameBallot } from '../../kv/paxos/ballot.ts';
+import { compareBallots, describeBallot, isLower, isZero, sameBallot, ZERO } from '../../kv/paxos/ballot.ts';
 import { quorumSize } from '../../kv/paxos/quorum.ts';
-import { describeCell, incarnationKey } from './describe.ts';
+import { isReset, transferQuorum } from '../../kv/paxos/transfer.ts';
+import { describeCell } from './describe.ts';
 import type { Acceptor } from '../../kv/paxos/acceptor.ts';
 import type {
   Ballot,
@@ -50,8 +51,6 @@ export class Invariants {
   readonly #ballots = new Map<string, unknown>();
   readonly #observers = new Map<string, Set<string>>();
   readonly #forgotten = new Map<Key, Ballot>();
-  /** `epoch incarnation` of those that were active. */
-  readonly #active = new Set<string>();
   /** `key ver` of cells that were erased for good: a chosen tombstone lies over them. */
   readonly #erased = new Set<string>();
 
@@ -60,48 +59,18 @@ export class Invariants {
     this.configs.push(config);
   }
 
-  onActive(who: Member, e: number): void {
-    const config = this.configAt(e);
-    if (!config.members.some((m) => incarnationKey(m) === incarnationKey(who))) {
-      throw new Violation(`${incarnationKey(who)} became active in epoch ${e}, which does not list it`);
-    }
-    this.#active.add(`${e} ${incarnationKey(who)}`);
-  }
-
-  wasActive(who: Member, e: number): boolean {
-    return this.#active.has(`${e} ${incarnationKey(who)}`);
-  }
-
-  /** Whether a quorum has been active in that epoch. */
-  isComplete(e: number): boolean {
-    const config = this.configAt(e);
-    return config.members.filter((m) => this.wasActive(m, e)).length >= quorumSize(config.size);
-  }
-
-  /** Somebody merges for `config` from the states of these; `epoch`: where each one's owner stood when it was taken. */
-  onMerge(
-    who: Member,
-    config: Config,
-    sources: readonly { readonly from: Member; readonly epoch: number }[],
-  ): void {
-    const prev = this.configAt(config.epoch - 1);
-    const names = new Set(sources.map(({ from }) => incarnationKey(from)));
-    // One that was not active in the former epoch, but has merged into this one, holds all that was chosen in it.
-    const holds = (from: Member): boolean =>
-      this.wasActive(from, prev.epoch) || this.wasActive(from, config.epoch);
-    const sealed = sources.filter((s) => s.epoch >= config.epoch && holds(s.from));
-    if (names.size < prev.mergeSize || sealed.length < names.size) {
+  /** At most r - 1 of the complete members of that configuration lack a chosen value (7.1). */
+  checkCopies(config: Config, complete: readonly Acceptor[]): void {
+    for (const [key, chosen] of this.#chosenByKey()) {
+      const newest = chosen.at(-1) as Offered;
+      const isPurged = !isLower(this.#forgotten.get(key) ?? ZERO, newest.b);
+      if (isPurged || newest.b.epoch < config.resetEpoch) continue;
+      const lacking = complete.filter(({ keys }) => !isAtLeast(keys.get(key), newest)).map(({ me }) => me.id);
+      if (lacking.length < transferQuorum(config)) continue;
       throw new Violation(
-        `${incarnationKey(who)} merged into epoch ${config.epoch} from ${[...names].join(' and ')}: ` +
-          `${prev.mergeSize} sealed members that were active in epoch ${prev.epoch} are needed`,
+        `${lacking.join(', ')} are complete in epoch ${config.epoch} and lack ${key}, chosen at ${describeBallot(newest.b)}`,
       );
     }
-  }
-
-  /** A vote leaves an acceptor. */
-  onVote(who: Member, e: number): void {
-    if (!this.wasActive(who, e))
-      throw new Violation(`${incarnationKey(who)} voted in epoch ${e} without being active in it`);
   }
 
   /** An attempt begins: its ballot must be its own. */
@@ -124,10 +93,10 @@ export class Invariants {
 
   /** An erase is proposed in epoch `e`: a quorum of its members must have observed the end of what it is bound to. */
   onEraseProposed(key: Key, ver: Ballot, e: number): void {
-    const { members: M, seats: N } = this.configAt(e);
+    const { members, size } = this.configAt(e);
     const observers = this.#observers.get(`${key} ${describeBallot(ver)}`) ?? new Set();
-    const count = M.filter((m) => observers.has(incarnationKey(m))).length;
-    if (count < quorumSize(N)) throw new Violation(`erase of ${key} proposed on ${count} observations`);
+    const count = members.filter(({ id }) => observers.has(id)).length;
+    if (count < quorumSize(size)) throw new Violation(`erase of ${key} proposed on ${count} observations`);
     this.#erased.add(`${key} ${describeBallot(ver)}`);
   }
 
@@ -139,7 +108,7 @@ export class Invariants {
   onObservation(key: Key, ver: Ballot, who: Member): void {
     const name = `${key} ${describeBallot(ver)}`;
     const observers = this.#observers.get(name) ?? new Set();
-    this.#observers.set(name, observers.add(incarnationKey(who)));
+    this.#observers.set(name, observers.add(who.id));
   }
 
   onForget(key: Key, g: Ballot): void {
@@ -189,7 +158,7 @@ export class Invariants {
     }
     // Accepted once more in a later epoch: that is a quorum of another configuration, and not what makes it chosen.
     if (offered.isChosen || entry.acceptedEpoch !== entry.acceptedAt.epoch) return;
-    offered.accepted.add(incarnationKey(who));
+    offered.accepted.add(who.id);
     const config = this.configAt(entry.acceptedEpoch);
     if (offered.accepted.size >= (offered.fast ? config.members.length : quorumSize(config.size)))
       offered.isChosen = true;
@@ -197,19 +166,20 @@ export class Invariants {
 
   /** At the end of a run: chosen cells form one lineage per key. */
   finish(): void {
-    const byKey = new Map<Key, Offered[]>();
-    for (const offered of this.#offered.values()) {
-      if (!offered.isChosen) continue;
-      const chosen = byKey.get(offered.key) ?? [];
-      byKey.set(offered.key, chosen);
-      chosen.push(offered);
-    }
-    for (const [key, chosen] of byKey) {
-      chosen.sort((a, b) => compareBallots(a.b, b.b) || Number(b.fast) - Number(a.fast));
+    for (const [key, chosen] of this.#chosenByKey()) {
       for (let i = 1; i < chosen.length; i++) {
         this.#checkExtends(key, chosen[i - 1] as Offered, chosen[i] as Offered);
       }
     }
+  }
+
+  /** The chosen cells of each key, oldest first. */
+  #chosenByKey(): Map<Key, Offered[]> {
+    const chosen = [...this.#offered.values()].filter(({ isChosen }) => isChosen);
+    chosen.sort((a, b) => compareBallots(a.b, b.b) || Number(b.fast) - Number(a.fast));
+    const byKey = new Map<Key, Offered[]>();
+    for (const one of chosen) byKey.set(one.key, [...(byKey.get(one.key) ?? []), one]);
+    return byKey;
   }
 
   /** The history of the later reaches back to the earlier, or a forgetting, or the loss of all states, lies between. */
@@ -219,7 +189,7 @@ export class Invariants {
     if (!isLower(later.cell.historyCut, newest)) return;
     const g = this.#forgotten.get(key);
     if (!earlier.cell.live && g !== undefined && !isLower(g, earlier.b)) return;
-    if (this.configs.some((c) => c.fresh === true && c.epoch > earlier.b.epoch && c.epoch <= later.b.epoch)) return;
+    if (this.configs.some((c) => isReset(c) && c.epoch > earlier.b.epoch && c.epoch <= later.b.epoch)) return;
     const [a, b] = [describeCell(earlier.cell), describeCell(later.cell)];
     throw new Violation(
       `${key}: chosen at ${describeBallot(later.b)} ${b} does not extend ${a}, chosen at ${describeBallot(earlier.b)}`,
@@ -231,6 +201,12 @@ export class Invariants {
     if (config === undefined) throw new Violation(`there is no configuration ${e}`);
     return config;
   }
+}
+
+/** Whether the entry holds the chosen cell, or a classic acceptance that succeeds it. */
+function isAtLeast(entry: Entry | undefined, chosen: Offered): boolean {
+  if (entry === undefined) return false;
+  return entry.fast ? chosen.fast && sameBallot(entry.acceptedAt, chosen.b) : !isLower(entry.acceptedAt, chosen.b);
 }
 
 function offerName(key: Key, b: Ballot, fast: boolean): string {

@@ -1,5 +1,5 @@
 /**
- * What nodes know of the connections to each other: which are up, and the boot that the other end's Hello showed. News
+ * What nodes know of the connections to each other: which are up, and the directory that the other end showed. News
  * comes late, and of a partition sometimes never.
  */
 import type { Random } from '../../kv/testing/random.ts';
@@ -29,7 +29,7 @@ export class Links {
     this.refresh(a, b);
   }
 
-  /** The node went, came, or took a new boot: the others hear of it, each in its time. */
+  /** The node went, came, or got a new directory: the others hear of it, each in its time. */
   announce(index: number): void {
     for (let other = 0; other < this.#world.nodes.length; other++) if (other !== index) this.refresh(index, other);
   }
@@ -50,11 +50,10 @@ export class Links {
         const node = this.#world.nodes[at] as SimulatedNode;
         if (!node.isUp) return;
         const isUp = other.isUp && (this.#cut.get(at * 64 + to) ?? 0) === 0;
-        const boot = isUp ? other.boot : 0;
-        if (node.peers[to] === boot) return;
-        node.onPeer(to, boot);
-        this.#world.talk.say(at, to);
-        this.#world.talk.ask(at, to, Math.max(node.member.acceptor.epoch, node.proposerEpoch));
+        const directory = isUp ? other.directory : 0;
+        if (node.peers[to] === directory) return;
+        node.onPeer(to, directory);
+        node.tell(other);
       });
     }
   }

@@ -1,43 +1,42 @@
 /**
- * The shell around one acceptor of the simulation, which lives as long as its incarnation: its store, the
- * configurations it adopts, the states it serves and merges, and its monitors. What real shells do with processes,
- * sockets and disks happens here on the schedule.
+ * One data directory of the simulation: an acceptor, its disk, its state transfers and its monitors. What a real member
+ * does with processes, sockets and files happens here on the schedule.
  */
-import { isLower, ZERO } from '../../kv/paxos/ballot.ts';
-import { placeOf, sameMember } from '../../kv/paxos/quorum.ts';
-import { describeMessage, incarnationKey } from './describe.ts';
-import { Violation } from './invariants.ts';
-import { Joining } from './joining.ts';
-import { decodeRequest, encodeReply, pagesOf } from './wire-copy.ts';
-import type { Acceptor, AcceptorEffect, SealedState } from '../../kv/paxos/acceptor.ts';
-import type { Ballot, Config, Entry, Member, Key, RegisterRequest, Snapshot } from '../../kv/paxos/messages.ts';
+import type { Acceptor, AcceptorEffect } from '../../kv/paxos/acceptor.ts';
+import { ZERO } from '../../kv/paxos/ballot.ts';
+import type { Ballot, Config, Entry, Key, Member, RegisterRequest } from '../../kv/paxos/messages.ts';
+import type { Progress } from '../../kv/paxos/transfer.ts';
+import { describeMessage } from './describe.ts';
 import type { SimulatedNode } from './node.ts';
+import { Transfer, type Page } from './transfer.ts';
+import { decodeRequest, encodeReply } from './wire-copy.ts';
 import type { World } from './world.ts';
 
 const SYNC_MS = 0.5;
-const VOTES: ReadonlySet<string> = new Set(['promise', 'taken', 'accepted']);
 type Reply = (term: unknown) => void;
 
-/** What a durable member has synced. */
+/** The table that a durable member has synced. */
 interface Store {
   readonly entries: Map<Key, Entry>;
   floor: Ballot;
-  config: Config | null;
-  active: boolean;
-  sealed: SealedState | null;
 }
 
-export class SimulatedMember {
+export class SimulatedMember implements Progress {
   readonly #world: World;
   readonly #node: SimulatedNode;
   readonly me: Member;
   readonly isDurable: boolean;
   acceptor: Acceptor;
-  joining: Joining | null = null;
-  readonly #store: Store = { entries: new Map(), floor: ZERO, config: null, active: false, sealed: null };
+  syncedEpoch = 0;
+  lostEpoch = 0;
+  #store: Store = { entries: new Map(), floor: ZERO };
   /** Records on their way to the disk, oldest first. */
   #unsynced: (() => void)[] = [];
-  #copies = 0;
+  #transfer: Transfer | null = null;
+  /** For each key of a pre-copy, the versions of the pages that it was merged from. */
+  readonly #preCopied = new Map<Key, string>();
+  readonly #changes = new Map<Key, number>();
+  #restarts = 0;
 
   constructor(world: World, node: SimulatedNode, me: Member, isDurable: boolean) {
     this.#world = world;
@@ -47,95 +46,119 @@ export class SimulatedMember {
     this.acceptor = world.cores.createAcceptor(me, isDurable);
   }
 
-  get isActive(): boolean {
-    return this.acceptor.active;
+  get id(): string {
+    return this.me.id;
   }
 
-  /** A durable member stops and comes back with what it had synced. */
-  restart(): void {
-    const { cores } = this.#world;
+  stop(): void {
+    this.#transfer?.cancel();
     this.#unsynced = [];
-    const acceptor = cores.createAcceptor(this.me, true);
-    const { config, entries, floor, active, sealed } = this.#store;
-    if (config !== null) cores.setConfig(acceptor, config);
-    acceptor.active = active;
-    acceptor.sealed = sealed;
-    acceptor.floor = floor;
-    acceptor.clock = floor.round;
-    for (const [key, entry] of entries) {
+  }
+
+  /** The member stops and comes back with what it had synced. An unfinished transfer starts again. */
+  restart(): void {
+    this.stop();
+    this.#restarts += 1;
+    this.#preCopied.clear();
+    const { config } = this.acceptor;
+    const acceptor = this.#world.cores.createAcceptor(this.me, this.isDurable);
+    acceptor.floor = this.#store.floor;
+    acceptor.clock = acceptor.floor.round;
+    for (const [key, entry] of this.#store.entries) {
       acceptor.keys.set(key, { ...entry, chosen: false, seen: [] });
       acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
     }
     this.acceptor = acceptor;
-    this.joining = null;
-    if (config !== null && config.prev !== null && acceptor.place >= 0 && !active) {
-      this.#startJoining(config, config.prev, config.prev.mergeSize);
-    }
-    for (const [key, { cell }] of acceptor.keys)
-      if (cell?.bind != null) this.#perform({ kind: 'watch', key, cell, before: null }, null);
+    if (config !== null) this.adopt(config);
+    this.#judgeAgain();
+  }
+
+  /** The member keeps its id and its configuration, and loses everything else (7.7). */
+  loseTables(): void {
+    if (!this.#world.isOff('lost-tables')) this.syncedEpoch = 0;
+    if (!this.#world.isOff('lost-epoch')) this.lostEpoch = this.acceptor.epoch;
+    this.#store = { entries: new Map(), floor: ZERO };
+    this.restart();
   }
 
   onRequest(term: unknown, reply: Reply): void {
     decodeRequest(term, this.acceptor.clock, (message) => this.#step(message, reply));
   }
 
-  /** True when it adopted; false when it knows it already, or lacks those between (`onLag` is told after which). */
-  adopt(config: Config, onLag: (after: number) => void): boolean {
+  adopt(config: Config): void {
+    const before = this.acceptor.config;
+    this.#world.trace(this.#node.index, 'adopts', config.epoch, () => `epoch ${config.epoch}`);
+    this.#world.cores.adopt(this.acceptor, config, this.syncedEpoch);
+    const hasSkipped = before !== null && config.epoch > before.epoch + 1;
+    if (hasSkipped) this.#world.count('skipped epochs');
+    if (hasSkipped || config.size < (before?.size ?? 0)) this.#judgeAgain();
+    // After a restart of the cluster every member is a source, and a pre-copy is not a state to continue from.
+    if (this.#world.cores.isReset(config)) for (const key of this.#preCopied.keys()) this.acceptor.keys.delete(key);
+    this.#transfer?.cancel();
+    this.#transfer = this.#createTransfer(config);
+    this.resumeTransfer();
+  }
+
+  resumeTransfer(): void {
+    this.#transfer?.request();
+  }
+
+  serve(key: Key): Page {
+    const { id, syncedEpoch, acceptor } = this;
+    const entry = acceptor.keys.get(key);
+    const entries = entry === undefined ? [] : [[key, { ...entry }] as const];
+    const version = `${id} ${this.#restarts} ${this.#changes.get(key) ?? 0}`;
+    return { id, syncedEpoch, floor: acceptor.floor, entries, version };
+  }
+
+  #createTransfer(config: Config): Transfer | null {
+    if (this.acceptor.isComplete) return null;
+    const seals = this.acceptor.place >= 0 && config.epoch > this.lostEpoch;
+    if (!seals && (this.syncedEpoch > 0 || this.#node.random.chance(0.3))) return null;
+    return new Transfer(this.#world, this.#node, {
+      config,
+      seals,
+      onPages: (key, pages) => this.#merge(config, key, pages, seals),
+      onDone: () => (seals ? this.#complete(config) : undefined),
+    });
+  }
+
+  #merge(config: Config, key: Key, pages: readonly Page[], isSealed: boolean): void {
+    const world = this.#world;
+    const versions = String(pages.map(({ version }) => version).sort());
+    const copied = this.#preCopied.get(key);
+    const isCurrent = copied !== undefined && (copied === versions || world.isOff('changed-keys'));
+    if (copied !== undefined && !isCurrent && !world.isOff('replace-keys')) this.acceptor.keys.delete(key);
+    if (isSealed) this.#preCopied.delete(key);
+    else this.#preCopied.set(key, versions);
+    const states = isCurrent ? pages.map(({ floor }) => ({ floor, entries: [] })) : pages;
+    for (const changed of world.cores.merge(this.acceptor, config, states)) this.#onChanged(changed);
+    if (isSealed && copied !== undefined) world.count(isCurrent ? 'pre-copies kept' : 'pre-copies replaced');
+    if (this.acceptor.active) world.count('merges while voting');
+    world.trace(this.#node.index, isSealed ? 'merges' : 'pre-copies', config.epoch, () => `${key} from ${versions}`);
+  }
+
+  /** The merged table becomes durable only here, so a restart during the transfer loses it. */
+  #complete(config: Config): void {
     const { acceptor } = this;
-    const before = acceptor.epoch;
-    const adoption = this.#world.cores.adopt(acceptor, config);
-    if (acceptor.epoch < before) throw new Violation(`the epoch of ${acceptor.me.name} went down`);
-    if (adoption.kind === 'known') return false;
-    if (adoption.kind === 'lags') {
-      onLag(adoption.after);
-      return false;
-    }
-    this.#world.trace(this.#node.index, 'adopts', config.epoch, () => `${config.epoch}: ${adoption.kind}`);
-    this.joining = null;
-    if (adoption.kind === 'merges') this.#startJoining(config, adoption.from, adoption.need);
-    else if (acceptor.active) this.#world.invariants.onActive(this.me, config.epoch);
-    this.#syncAll();
-    this.tryMerge();
-    return true;
+    for (const sync of this.#unsynced.splice(0)) sync();
+    const entries = new Map(Array.from(acceptor.keys, ([key, entry]) => [key, { ...entry }]));
+    this.#store = { entries, floor: acceptor.floor };
+    this.syncedEpoch = config.epoch;
+    this.#world.cores.adopt(acceptor, config, this.syncedEpoch);
+    this.#world.count('transfers');
+    this.#world.trace(this.#node.index, 'is complete', config.epoch, () => `in epoch ${config.epoch}`);
+    this.#world.membership.checkCopies();
+    this.#judgeAgain();
   }
 
-  /** Serves the state at the end of the epoch before `config`, if it may, in pages. */
-  serve(config: Config, send: (copy: number, page: Snapshot, standsAt: number) => void): void {
-    const state = this.#world.cores.serveSnapshot(this.acceptor, config);
-    if (state === null) return;
-    const copy = ++this.#copies;
-    // a control serves a state that is not of that epoch, and nobody is to see that by its number
-    const served = { ...state, epoch: config.epoch };
-    for (const page of pagesOf(this.me, served, copy, this.acceptor.clock)) send(copy, page, this.acceptor.epoch);
+  #onChanged(key: Key): void {
+    this.#changes.set(key, (this.#changes.get(key) ?? 0) + 1);
   }
 
-  onPage(copy: number, page: Snapshot, standsAt: number): void {
-    this.joining?.takePage(copy, page, standsAt);
-    this.tryMerge();
-  }
-
-  tryMerge(): void {
-    const { joining, acceptor } = this;
-    if (joining === null || !joining.isComplete || joining.config.epoch !== acceptor.epoch) return;
-    const { cores, invariants } = this.#world;
-    invariants.onMerge(this.me, joining.config, joining.sources);
-    this.joining = null;
-    const effects: AcceptorEffect[] = [];
-    const states = joining.sources.map((source) => source.state);
-    cores.merge(acceptor, states, joining.from, effects);
-    this.#world.count('merges');
-    this.#world.trace(this.#node.index, 'merged', acceptor.epoch, () => `for epoch ${acceptor.epoch}`);
-    if (acceptor.active) invariants.onActive(this.me, acceptor.epoch);
-    this.#syncAll();
-    for (const effect of effects) this.#perform(effect, null);
-  }
-
-  #startJoining(config: Config, from: Config, need: number): void {
-    this.joining = new Joining(config, from, need, this.#world.nowMs);
-    const { sealed } = this.acceptor;
-    if (sealed !== null && placeOf(from, this.me) >= 0) {
-      this.joining.sources.push({ from: this.me, epoch: config.epoch, state: sealed });
-    }
+  #judgeAgain(): void {
+    this.#world.cores.withdrawObservations(this.acceptor);
+    this.judge(({ bind }) => this.#node.isOver(bind));
   }
 
   #step(message: RegisterRequest, reply: Reply): void {
@@ -143,12 +166,14 @@ export class SimulatedMember {
     const { acceptor } = this;
     this.#world.trace(this.#node.index, 'gets', message.ballot.round, () => describeMessage(message));
     const before = invariants.before(acceptor, message.key);
+    const cell = acceptor.keys.get(message.key)?.cell;
     const effects: AcceptorEffect[] = [];
     cores.stepAcceptor(acceptor, message, effects);
     invariants.after(acceptor, message.key, before);
     for (const one of effects.flatMap((effect) => (effect.kind === 'persist' ? effect.then : [effect])))
       if (one.kind === 'reply') invariants.onReply(acceptor, message, one.message);
     const entry = acceptor.keys.get(message.key);
+    if (entry?.cell !== cell) this.#onChanged(message.key);
     if (!acceptor.isDurable && entry !== undefined) invariants.onAccepted(message.key, entry, this.me);
     for (const effect of effects) this.#perform(effect, reply);
   }
@@ -156,7 +181,6 @@ export class SimulatedMember {
   #perform(effect: AcceptorEffect, reply: Reply | null): void {
     switch (effect.kind) {
       case 'reply':
-        if (VOTES.has(effect.message.kind)) this.#world.invariants.onVote(this.me, effect.message.epoch);
         reply?.(encodeReply(effect.message));
         break;
       case 'persist':
@@ -197,20 +221,6 @@ export class SimulatedMember {
     });
   }
 
-  /** An adopted epoch, a sealed state and a merge are synced before anything follows from them. */
-  #syncAll(): void {
-    if (!this.isDurable) return;
-    for (const sync of this.#unsynced.splice(0)) sync();
-    const { acceptor } = this;
-    const store = this.#store;
-    store.entries.clear();
-    for (const [key, entry] of acceptor.keys) store.entries.set(key, { ...entry });
-    store.floor = acceptor.floor;
-    store.config = acceptor.config;
-    store.active = acceptor.active;
-    store.sealed = acceptor.sealed;
-  }
-
   /** Looks at everything that it holds: what ended is observed, again if need be. */
   judge(onlyIf: (cell: NonNullable<Entry['cell']>) => boolean): void {
     for (const [key, { cell }] of this.acceptor.keys) {
@@ -236,24 +246,8 @@ export class SimulatedMember {
     });
   }
 
-  /** Members of the former epoch that may still hand on their state, as somebody who sees everything would say. */
-  countServers(members: readonly SimulatedMember[]): number {
-    const { joining } = this;
-    if (joining === null) return 0;
-    const { config, from } = joining;
-    const willServe = (other: SimulatedMember): boolean => {
-      if (!from.members.some((m) => sameMember(m, other.me))) return false;
-      const { epoch: e, active } = other.acceptor;
-      if (e === config.epoch) return this.#world.cores.serveSnapshot(other.acceptor, config) !== null;
-      return e < config.epoch && (active || e < from.epoch);
-    };
-    const others = members.filter((m) => m !== this && !joining.has(m.me) && willServe(m));
-    return joining.sources.length + others.length;
-  }
-
   toString(): string {
-    const { acceptor } = this;
-    const state = acceptor.active ? 'active' : this.joining === null ? 'no member' : 'joining';
-    return `${incarnationKey(this.me)} at epoch ${acceptor.epoch} (${state}, floor ${isLower(ZERO, acceptor.floor) ? 'raised' : 'none'})`;
+    const { epoch, active } = this.acceptor;
+    return `${this.id} at epoch ${epoch} (${active ? 'votes' : 'does not vote'}, synced in ${this.syncedEpoch})`;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * One simulated node: the shell around a proposer, its member (member.ts), what it knows of the others' incarnations
- * and of the configurations, and the sweeps and erasers that work for its member.
+ * One simulated node: the shell around a proposer, its member (member.ts), what it knows of the other nodes,
+ * and the sweeps and erasers that work for its member.
  */
 import { sameBallot } from '../../kv/paxos/ballot.ts';
 import { isIncarnationGone } from '../../kv/paxos/lifetimes.ts';
@@ -13,7 +13,7 @@ import { streamOf } from '../../kv/testing/random.ts';
 import { decodeReply, encodeRequest } from './wire-copy.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';
 import type { Operation } from '../../kv/paxos/operation.ts';
-import type { Ballot, Bind, Config, Member, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
+import type { Ballot, Bind, Config, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
 import type { Proposer, ProposerEffect, ProposerLimits } from '../../kv/paxos/proposer-state.ts';
 import type { Random } from '../../kv/testing/random.ts';
 import type { World } from './world.ts';
@@ -40,16 +40,15 @@ export class SimulatedNode {
   readonly #rate: number;
   readonly #skewMs: number;
   isUp = true;
-  boot = 1;
+  /** Counts the data directories that the node has had. Each one has its own member id. */
+  directory = 1;
   member: SimulatedMember;
   proposer: Proposer;
-  /** By node: the boot that its Hello showed on the present connection; 0 while there is none. */
+  /** By node: the directory that it showed on the present connection; 0 while there is none. */
   readonly peers: number[];
   /** Grows with every start of the proposer: replies to an earlier one are lost. */
   #generation = 0;
   #isTicking = false;
-  /** Who sent the reply that is being handled. */
-  #heardFrom = 0;
   readonly #busy: Set<string> = new Set();
 
   constructor(world: World, index: number, peers: number) {
@@ -60,7 +59,7 @@ export class SimulatedNode {
     this.#rate = 1 + this.random.between(-rateError, rateError);
     this.#skewMs = this.random.between(-skewMs, skewMs);
     this.peers = new Array<number>(peers).fill(1);
-    this.member = new SimulatedMember(world, this, this.incarnation, this.random.chance(durable));
+    this.member = this.#createMember(this.random.chance(durable));
     this.proposer = this.#createProposer();
     world.schedule.after(this.random.between(0, SWEEP_MS), () => this.#sweep());
     world.schedule.after(this.random.between(0, GOSSIP_MS), () => this.#gossip());
@@ -68,10 +67,6 @@ export class SimulatedNode {
 
   get name(): string {
     return `n${this.index}@sim`;
-  }
-
-  get incarnation(): Member {
-    return { name: this.name, id: `record${this.index}`, boot: this.boot };
   }
 
   /** The node's own monotonic clock. */
@@ -83,13 +78,9 @@ export class SimulatedNode {
     return SYSTEM_TIME_MS + this.#world.nowMs + this.#skewMs;
   }
 
-  get proposerEpoch(): number {
-    return this.proposer.config?.epoch ?? 0;
-  }
-
   /** Something of this node that keys may be bound to. */
   pid(id: number): Pid {
-    return new Pid(nameAtom(this.name), id, 0, this.boot);
+    return new Pid(nameAtom(this.name), id, 0, this.directory);
   }
 
   startOperation(operation: Operation): void {
@@ -105,11 +96,13 @@ export class SimulatedNode {
     if (config !== null) this.#stepConfig(config);
   }
 
-  /** A boot of its own, with an empty table: a new incarnation. The proposer goes on. */
+  /** The node continues with an empty directory, and so as a new member. The proposer keeps running. */
   renewMember(): void {
-    if (!this.#world.isOff('new-boot')) this.boot += 1;
-    this.#world.trace(this.index, 'takes a new boot', this.boot);
-    this.member = new SimulatedMember(this.#world, this, this.incarnation, this.member.isDurable);
+    this.directory += 1;
+    this.#world.trace(this.index, 'gets a new directory', this.directory);
+    this.member.stop();
+    this.member = this.#createMember(this.member.isDurable);
+    if (this.proposer.config !== null) this.member.adopt(this.proposer.config);
     this.#refreshConnections();
   }
 
@@ -117,6 +110,7 @@ export class SimulatedNode {
   crash(): void {
     this.#world.trace(this.index, 'crashes');
     this.isUp = false;
+    this.member.stop();
     this.#dropProposer();
   }
 
@@ -132,6 +126,11 @@ export class SimulatedNode {
     this.#busy.clear();
   }
 
+  #createMember(isDurable: boolean): SimulatedMember {
+    const me = { name: this.name, id: idOf(this.index, this.directory) };
+    return new SimulatedMember(this.#world, this, me, isDurable);
+  }
+
   #createProposer(): Proposer {
     const { cores, parameters } = this.#world;
     const deliversOnce = parameters.duplication === 0;
@@ -139,12 +138,11 @@ export class SimulatedNode {
     return cores.createProposer(this.#world.nextProposerId(), limits);
   }
 
-  /** The Hello of another node came (its boot), or the connection to it broke (0). */
-  onPeer(other: number, boot: number): void {
-    const before = this.peers[other];
-    this.peers[other] = boot;
+  /** Another node has connected with that directory, or the connection to it broke (0). */
+  onPeer(other: number, directory: number): void {
+    this.peers[other] = directory;
     this.#refreshConnections();
-    if (boot !== before) this.member.judge(({ bind }) => bind !== null && this.#concernsNode(bind, other));
+    this.member.judge(({ bind }) => bind !== null && this.#concernsNode(bind, other));
   }
 
   onPidEnded(pid: Pid): void {
@@ -170,22 +168,26 @@ export class SimulatedNode {
     return other !== this.index && this.peers[other] === 0;
   }
 
-  /** A configuration that is decided: for the member in order, for the proposer whatever is newest. */
-  learn(config: Config, teller: number): void {
-    const isNews = this.member.adopt(config, (after) => this.#world.talk.ask(this.index, teller, after));
-    if (config.epoch > this.proposerEpoch) this.#stepConfig(config);
-    if (isNews) this.askForStates();
+  /** Adopts a decided configuration if it is newer, and skips the epochs in between. */
+  learn(config: Config): void {
+    if (config.epoch <= this.member.acceptor.epoch) return;
+    this.member.adopt(config);
+    this.#stepConfig(config);
   }
 
-  /** Asks for the states that its member's merge still lacks. */
-  askForStates(): void {
-    const { joining } = this.member;
-    if (joining === null) return;
-    for (const m of joining.from.members) {
-      const other = this.#world.indexOf(m.name);
-      if (other === this.index || joining.has(m)) continue;
-      this.#world.talk.askForState(this.index, other, joining.config);
-    }
+  /** Sends its configuration to another node, which answers with its own if that is newer. */
+  tell(other: SimulatedNode): void {
+    const { config } = this.member.acceptor;
+    this.send(other, () => {
+      if (other.member.acceptor.epoch > (config?.epoch ?? 0)) other.tell(this);
+      else if (config !== null) other.learn(config);
+    });
+  }
+
+  send(other: SimulatedNode, deliver: () => void): void {
+    this.#world.network.send(this.index, other.index, () => {
+      if (other.isUp) deliver();
+    });
   }
 
   #stepConfig(config: Config): void {
@@ -197,8 +199,8 @@ export class SimulatedNode {
     let mask = 0;
     config.members.forEach((m, place) => {
       const other = this.#world.indexOf(m.name);
-      const boot = other === this.index ? this.boot : this.peers[other];
-      if (boot === m.boot) mask |= 1 << place;
+      const directory = other === this.index ? this.directory : (this.peers[other] as number);
+      if (idOf(other, directory) === m.id) mask |= 1 << place;
     });
     return mask;
   }
@@ -233,7 +235,7 @@ export class SimulatedNode {
   #sweep(): void {
     const { schedule, cores, parameters } = this.#world;
     schedule.after(SWEEP_MS * this.random.between(0.8, 1.2), () => this.#sweep());
-    if (!this.isUp || !this.member.isActive) return;
+    if (!this.isUp || !this.member.acceptor.active) return;
     for (const [key, { cell, chosen }] of this.member.acceptor.keys) {
       const isLive = cell !== null && cell.live;
       if (isLive && this.isOver(cell.bind)) this.member.observeSoon(key, cell.created, 3);
@@ -245,12 +247,12 @@ export class SimulatedNode {
     }
   }
 
-  /** Says now and then what it knows of the configurations, and asks again for states that did not come. */
+  /** Periodically sends its configuration to a random node, and asks again for pages that did not arrive. */
   #gossip(): void {
     this.#world.schedule.after(GOSSIP_MS * this.random.between(0.5, 1), () => this.#gossip());
     if (!this.isUp) return;
-    this.#world.talk.say(this.index, this.random.below(this.peers.length));
-    this.askForStates();
+    this.tell(this.random.pick(this.#world.nodes));
+    this.member.resumeTransfer();
   }
 
   #collectSoon(key: Key): void {
@@ -307,7 +309,7 @@ export class SimulatedNode {
         this.#collectSoon(effect.key);
         break;
       case 'adopt':
-        this.learn(effect.config, this.#heardFrom);
+        this.learn(effect.config);
         break;
     }
   }
@@ -329,11 +331,10 @@ export class SimulatedNode {
     for (const [place, m] of (this.proposer.config as Config).members.entries()) {
       if ((places & (1 << place)) === 0) continue;
       const to = world.indexOf(m.name);
-      world.network.send(this.index, to, () => {
-        const other = world.nodes[to] as SimulatedNode;
-        if (!other.isUp) return;
+      const other = world.nodes[to] as SimulatedNode;
+      this.send(other, () => {
         other.member.onRequest(request, (reply) =>
-          world.network.send(to, this.index, () => {
+          other.send(this, () => {
             if (generation === this.#generation) this.#onReply(reply, to);
           }),
         );
@@ -345,7 +346,6 @@ export class SimulatedNode {
     const batch = readReplyTerm(term, this.proposer.clock);
     if (batch === null) throw new Error('a reply is not one on the wire');
     this.#world.cores.stepClock(this.proposer, batch.clock);
-    this.#heardFrom = from;
     readReplies(batch, this.proposer.running, (encoded) => {
       const reply = decodeReply(encoded);
       this.#world.trace(this.index, 'hears', reply.ballot.round, () => `${describeReply(reply)} from ${from}`);
@@ -361,4 +361,8 @@ export class SimulatedNode {
       this.#propose((out) => this.#world.cores.stepTime(this.proposer, this.nowMs, out));
     });
   }
+}
+
+function idOf(node: number, directory: number): string {
+  return `${node}d${directory}`;
 }

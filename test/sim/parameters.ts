@@ -5,10 +5,10 @@
 import type { Random } from '../../kv/testing/random.ts';
 
 export interface Parameters {
-  /** Seats at the founding, and how many of them are filled then. */
+  /** The initial cluster size, and how many of its votes are held by a member. */
   readonly members: number;
   readonly filled: number;
-  /** Nodes beside the founders: they hold proposers, and may get a seat later. */
+  /** Further nodes. They run proposers and may become members later. */
   readonly surplus: number;
   readonly keys: number;
   /** Single operations of any kind, at random times from random nodes. */
@@ -34,11 +34,13 @@ export interface Parameters {
   readonly amnesia: number;
   /** All nodes lose their state at once; what comes after starts empty. */
   readonly blackouts: number;
-  /** Steps of the membership, between these numbers of seats; `flux` 1: only seats more and seats fewer, in turn. */
+  /** Steps of the membership, between these cluster sizes; `flux` 1: members are only added and removed. */
   readonly steps: number;
-  readonly seatsMin: number;
-  readonly seatsMax: number;
+  readonly sizeMin: number;
+  readonly sizeMax: number;
   readonly flux: number;
+  /** The longest pause of a state transfer between reading a key and merging it. */
+  readonly transferMsMax: number;
   /** Steps and losses of state also when too few members are left to go on: then progress is not asked for. */
   readonly reckless: number;
   /** Weights of single operations. */
@@ -82,9 +84,10 @@ export const CALM: Parameters = {
   amnesia: 0,
   blackouts: 0,
   steps: 0,
-  seatsMin: 1,
-  seatsMax: 5,
+  sizeMin: 1,
+  sizeMax: 5,
   flux: 0,
+  transferMsMax: 20,
   reckless: 0,
   puts: 1,
   changes: 1,
@@ -143,11 +146,11 @@ export function drawEverything(random: Random): Parameters {
   const one = drawOneConfiguration(random);
   const isReckless = random.chance(0.15);
   const most = random.pick([3, 4, 5]);
-  const founders = random.pick([1, 2, 3, 3, 3, 4].filter((seats) => seats <= most));
+  const members = random.pick([1, 2, 3, 3, 3, 4].filter((size) => size <= most));
   return {
     ...one,
-    members: founders,
-    filled: random.chance(0.8) ? founders : Math.floor(founders / 2) + 1,
+    members,
+    filled: random.chance(0.8) ? members : Math.floor(members / 2) + 1,
     surplus: 1 + random.below(3),
     operations: 8 + random.below(30),
     clients: random.pick([0, 0, 1, 3]),
@@ -157,9 +160,10 @@ export function drawEverything(random: Random): Parameters {
     amnesia: random.pick([0, 0, 1, 3]),
     blackouts: Number(random.chance(0.06)),
     steps: random.pick([0, 2, 5, 12]),
-    seatsMin: random.pick([1, 1, 2, 3].filter((seats) => seats <= most)),
-    seatsMax: most,
+    sizeMin: random.pick([1, 1, 2, 3].filter((size) => size <= most)),
+    sizeMax: most,
     flux: Number(random.chance(0.2)),
+    transferMsMax: random.pick([2, 20, 150]),
     reckless: Number(isReckless),
     rateError: random.pick([0, 0, 0.05, 0.3]),
     skewMs: random.pick([0, 0, 30, 300]),
@@ -179,8 +183,8 @@ export function isSensible(p: Parameters): boolean {
     p.filled >= quorum &&
     p.filled <= p.members &&
     p.keys >= 1 &&
-    p.seatsMin >= 1 &&
-    p.seatsMax >= p.seatsMin &&
+    p.sizeMin >= 1 &&
+    p.sizeMax >= p.sizeMin &&
     p.history >= 1 &&
     p.puts + p.changes + p.reads > 0
   );

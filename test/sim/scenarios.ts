@@ -4,14 +4,8 @@ import { CORE_SCENARIOS } from './core-scenarios.ts';
 import { EXHAUSTIVE_COMMAND } from './exhaustive/main.ts';
 import { REDIS_SCENARIOS } from './redis/scenarios.ts';
 import type { Command, Scenario } from './scenario.ts';
-import { SETTLING_SCENARIOS } from './settling.ts';
 
-export const SCENARIOS: readonly Scenario[] = [
-  ...CORE_SCENARIOS,
-  ...SETTLING_SCENARIOS,
-  ...CLUSTER_SCENARIOS,
-  ...REDIS_SCENARIOS,
-];
+export const SCENARIOS: readonly Scenario[] = [...CORE_SCENARIOS, ...CLUSTER_SCENARIOS, ...REDIS_SCENARIOS];
 
 export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND];
 

@@ -1,9 +1,6 @@
 /** The simulation holds under the true rules, and catches every rule that is switched off. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { repositoryRoot } from '../tooling/repository.ts';
 import { CONTROLS } from './controls/index.ts';
 import { loadCores } from './cores.ts';
 import { isLinearizable } from './linearizable.ts';
@@ -11,7 +8,6 @@ import { CORE_SCENARIOS } from './core-scenarios.ts';
 import { readKnownSeeds } from './cli/known.ts';
 import { scriptFor } from './directed/index.ts';
 import { findScenarios } from './scenarios.ts';
-import { SETTLING_SCENARIOS } from './settling.ts';
 import { firstViolation } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
 import type { Replacement } from './cores.ts';
@@ -25,6 +21,7 @@ const MORE_SEEDS: Readonly<Record<string, number>> = {
   'one-configuration': 300,
   lifetimes: 150,
   forgetting: 150,
+  transfers: 300,
 };
 
 function scenarioNamed(name: string): Scenario {
@@ -33,14 +30,8 @@ function scenarioNamed(name: string): Scenario {
   return scenario;
 }
 
-/** `file: how the name of the test begins`. */
-function isThere(test: string): boolean {
-  const [file = '', ...name] = test.split(': ');
-  return readFileSync(join(repositoryRoot, 'test', file), 'utf8').includes(`'${name.join(': ')}`);
-}
-
 describe('the simulation of the cores', () => {
-  for (const scenario of [...CORE_SCENARIOS, ...SETTLING_SCENARIOS]) {
+  for (const scenario of CORE_SCENARIOS) {
     const seeds = isSoak ? (MORE_SEEDS[scenario.name] ?? SEEDS) : SEEDS;
     if (scenario.mustFail) {
       it(`is caught, as it must be: ${scenario.name}: ${scenario.about}`, async () => {
@@ -72,11 +63,8 @@ describe('a rule that is switched off', () => {
     });
   }
 
-  it('is caught by seeds, by a script, or by a test that is there, each of them', () => {
-    for (const { name, seeds, test } of CONTROLS) {
-      if (test !== undefined) assert.ok(isThere(test), test);
-      else assert.ok(seeds !== undefined || scriptFor(name) !== undefined, name);
-    }
+  it('has a unique name, and is caught by seeds or by a script', () => {
+    for (const { name, seeds } of CONTROLS) assert.ok(seeds !== undefined || scriptFor(name) !== undefined, name);
     assert.equal(new Set(CONTROLS.map(({ name }) => name)).size, CONTROLS.length);
   });
 

@@ -2,25 +2,12 @@
  * Every message of the simulation travels as the term that the real shells send, and is read from it again. Its values
  * are lists of numbers, which are encoded on the way as those of callers are.
  */
-import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
-import { readEntries } from '../../kv/storage/entry-fields.ts';
-import { fieldsOf, readAll } from '../../kv/storage/fields.ts';
+import { fieldsOf } from '../../kv/storage/fields.ts';
 import { pushReply, pushRequest, readRequests, readRequestTerm, replyTerm, requestTerm } from '../../kv/bucket/wire.ts';
 import { decodeKey } from '../../kv/key.ts';
-import type { SealedState } from '../../kv/paxos/acceptor.ts';
-import type {
-  Cell,
-  Member,
-  KeyedEntry,
-  RegisterReply,
-  RegisterRequest,
-  Snapshot,
-} from '../../kv/paxos/messages.ts';
+import type { Cell, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
-
-/** Few, so that a state has several pages. */
-const PAGE_ENTRIES = 2;
 
 export function encodeRequest(from: Pid, message: RegisterRequest): unknown {
   const bytes = fieldsOf((writer) => pushRequest(writer, withCell(message, encoded)));
@@ -41,19 +28,6 @@ export function decodeRequest(term: unknown, clock: number, take: (message: Regi
 /** Of a reply as `readReplies` gives it. */
 export function decodeReply(reply: RegisterReply): RegisterReply {
   return withCell(reply, decoded);
-}
-
-/** A state in the pages that members send, as another one reads them. */
-export function* pagesOf(me: Member, state: SealedState, id: number, clock: number): Generator<Snapshot> {
-  const entries = Array.from(state.entries, ([key, entry]): KeyedEntry => [key, withCell(entry, encoded)]);
-  const copy = { id, state: { ...state, entries }, starts: [0, 0] };
-  for (let page = 0; ; page++) {
-    const read = readSnapshot(pageTerm({ me }, copy, { page, ticket: '' }, PAGE_ENTRIES), clock);
-    if (read === null) throw new Error('a page is not one on the wire');
-    const held = read.runs.flatMap(({ bytes }) => readAll(bytes, readEntries));
-    yield { ...read, entries: held.map(([key, entry]) => [key, withCell(entry, decoded)]) };
-    if (read.last) return;
-  }
 }
 
 /** The message with the values of its cells in another form. */

@@ -5,7 +5,7 @@
  */
 import { sameBallot } from '../../kv/paxos/ballot.ts';
 import { NOTHING_HELD } from '../../kv/paxos/change.ts';
-import { choice, quorumSize } from '../../kv/paxos/quorum.ts';
+import { choice } from '../../kv/paxos/quorum.ts';
 import { describeCell } from './describe.ts';
 import { Digest } from '../../kv/testing/digest.ts';
 import { Faults } from './faults.ts';
@@ -19,7 +19,6 @@ import { Owners } from './owners.ts';
 import { describeParameters } from './parameters.ts';
 import { streamOf } from '../../kv/testing/random.ts';
 import { Agenda } from '../../kv/testing/agenda.ts';
-import { Talk } from './talk.ts';
 import { Workload } from './workload.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';
@@ -53,7 +52,6 @@ export class World {
   readonly histories: Histories;
   readonly owners: Owners;
   readonly links: Links;
-  readonly talk: Talk;
   readonly membership: Membership;
   readonly nodes: SimulatedNode[] = [];
   readonly keys: readonly Key[];
@@ -78,7 +76,6 @@ export class World {
     this.histories = new Histories(this.invariants);
     this.owners = new Owners(this);
     this.links = new Links(this, streamOf(seed, 'links'));
-    this.talk = new Talk(this);
     this.membership = new Membership(this);
     this.#workload = new Workload(this);
     const count = parameters.members + parameters.surplus;
@@ -92,13 +89,14 @@ export class World {
   run(): ScenarioReport {
     let violation: string | null = null;
     try {
-      this.#found();
+      this.membership.bootstrap();
       this.#workload.plan();
       new Faults(this).plan();
       while (this.schedule.step(this.parameters.faultsMs));
       this.#heal();
-      if (this.parameters.reckless === 1) this.#runOn();
+      if (this.membership.isReckless) this.#runOn();
       else this.#settle();
+      this.membership.checkCopies();
       this.invariants.finish();
       this.histories.finish();
     } catch (error) {
@@ -196,22 +194,6 @@ export class World {
     }
   }
 
-  #found(): void {
-    const { members: N, filled } = this.parameters;
-    const M = this.nodes.slice(0, filled).map((node) => node.incarnation);
-    const r = filled - quorumSize(N) + 1;
-    this.membership.found({
-      cluster: 'sim',
-      epoch: 1,
-      seats: N,
-      members: M,
-      mergeSize: r,
-      uniform: true,
-      mergeAll: false,
-      prev: null,
-    });
-  }
-
   #heal(): void {
     this.trace(0, 'everything heals');
     this.isHealed = true;
@@ -255,7 +237,7 @@ export class World {
   }
 
   #chosenCells(): Map<Key, Cell | null> {
-    const tables = this.nodes.filter(({ member }) => member.isActive).map(({ member }) => member.acceptor.keys);
+    const tables = this.nodes.filter(({ member }) => member.acceptor.active).map(({ member }) => member.acceptor.keys);
     const cells = new Map<Key, Cell | null>();
     for (const key of new Set(tables.flatMap((table) => [...table.keys()]))) {
       cells.set(key, choice(tables.map((table) => table.get(key) ?? NOTHING_HELD))?.cell ?? null);

@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HISTORY_MAX, historyOf, makeCell, mayHaveDropped } from '../../../kv/paxos/change.ts';
 import type { Ballot, Cell } from '../../../kv/paxos/messages.ts';
-import { seeded } from '../kit/cluster-world.ts';
+import { streamOf } from '../../../kv/testing/random.ts';
 
 /** Each cell of a key with the changes so far, by proposers that take turns, or go on for a while. */
 function* changesBy(proposers: number, seed: number): Generator<readonly [Cell, readonly Ballot[]]> {
-  const random = seeded(seed);
+  const random = streamOf(seed, 'history');
   const made: Ballot[] = [];
   for (let cell: Cell | null = null, proposer = 1; made.length < 100;) {
-    if (random() < 0.7) proposer = 1 + Math.floor(random() * proposers);
+    if (random.chance(0.7)) proposer = 1 + random.below(proposers);
     const b = { epoch: 1, round: made.length + 1, proposer };
     made.push(b);
-    cell = makeCell({ live: random() < 0.8, value: null, bind: null }, cell, b);
+    cell = makeCell({ live: random.chance(0.8), value: null, bind: null }, cell, b);
     yield [cell, made];
   }
 }

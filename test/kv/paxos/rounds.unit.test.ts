@@ -240,7 +240,7 @@ describe('operations that meet trouble', () => {
     const put = cluster.start(0, createPut('k', 'x', null));
     // Member 0 takes the fast value, then all adopt epoch 2 before the other two are asked.
     cluster.deliverOne(to(0));
-    for (const acceptor of cluster.acceptors) adopt(acceptor, next);
+    for (const acceptor of cluster.acceptors) adopt(acceptor, next, 1);
     cluster.deliverAll();
     assert.deepEqual(
       cluster.adopted.map((config) => config.epoch),
@@ -264,7 +264,7 @@ describe('operations that meet trouble', () => {
   it('a member that is behind is not waited for', () => {
     const cluster = new SmallCluster(3);
     const next: Config = { ...cluster.config, epoch: 2, prev: cluster.config };
-    for (const member of [0, 1]) adopt(cluster.acceptors[member] as Acceptor, next);
+    for (const member of [0, 1]) adopt(cluster.acceptors[member] as Acceptor, next, 1);
     const proposer = cluster.proposers[0] as Proposer;
     stepConfig(proposer, next, 0b111, 0, []);
     const put = cluster.start(0, createPut('k', 'x', null));
@@ -276,19 +276,19 @@ describe('operations that meet trouble', () => {
     for (const create of [() => createPut('k', 'x', null), () => createRead('k')]) {
       const cluster = new SmallCluster(3);
       const next: Config = { ...cluster.config, epoch: 2, prev: cluster.config };
-      adopt(cluster.acceptors[0] as Acceptor, next);
+      adopt(cluster.acceptors[0] as Acceptor, next, 1);
       stepConfig(cluster.proposers[0] as Proposer, next, 0b111, 0, []);
       const operation = cluster.start(0, create());
       cluster.deliverAll();
       assert.equal(operation.phase, 'waiting');
-      for (const member of [1, 2]) adopt(cluster.acceptors[member] as Acceptor, next);
+      for (const member of [1, 2]) adopt(cluster.acceptors[member] as Acceptor, next, 1);
       cluster.pass(0, 5);
       cluster.deliverAll();
       assert.equal(cluster.outcomeOf(operation).kind, 'ok');
     }
   });
 
-  it('a vote counts only while the very incarnation that the configuration lists is connected', () => {
+  it('a vote counts only while the member that the configuration lists is connected', () => {
     const cluster = new SmallCluster(3);
     const proposer = cluster.proposers[0] as Proposer;
     const put = cluster.start(0, createPut('k', 'x', null));
@@ -302,10 +302,10 @@ describe('operations that meet trouble', () => {
     assert.equal(resultOf(cluster.outcomeOf(put)), 'x');
   });
 
-  it('a member of an incarnation that the configuration does not list is not waited for', () => {
+  it('a node with an id that the configuration does not list is not waited for', () => {
     const cluster = new SmallCluster(3);
-    const stranger = createAcceptor({ name: 'n2', id: 'r2', boot: 2 }, false);
-    adopt(stranger, cluster.config);
+    const stranger = createAcceptor({ name: 'n2', id: 'other' }, false);
+    adopt(stranger, cluster.config, 0);
     cluster.acceptors[2] = stranger;
     const put = cluster.start(0, createPut('k', 'x', null));
     cluster.deliverAll();

@@ -36,7 +36,7 @@ const fast = (r: number, cell: Cell, more: Partial<Holding> = {}): Holding => ({
 function newAcceptor(isDurable = false): Acceptor {
   const config = configOf(3);
   const acceptor = createAcceptor(config.members[0] as (typeof config.members)[number], isDurable);
-  adopt(acceptor, config);
+  adopt(acceptor, config, 1);
   return acceptor;
 }
 
@@ -65,7 +65,7 @@ describe('ballots', () => {
     }
   });
 
-  it('a quorum is more than half of the seats', () => {
+  it('a quorum is more than half of the cluster size', () => {
     assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(quorumSize), [1, 2, 2, 3, 3, 4, 4]);
   });
 });

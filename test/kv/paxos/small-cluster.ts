@@ -2,6 +2,8 @@
  * A few members and proposers without time or randomness: messages wait in order until a test delivers, holds back
  * or drops them. For tests on the public step functions.
  */
+import { firstConfig } from '../../../kv/membership/config.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { createAcceptor, stepAcceptor } from '../../../kv/paxos/acceptor.ts';
 import { createProposer, startOperation, stepReply, stepTime } from '../../../kv/paxos/proposer.ts';
 import { adopt } from '../../../kv/paxos/transfer.ts';
@@ -19,25 +21,14 @@ export interface InFlight {
   readonly isReply: boolean;
 }
 
-export function configOf(members: number, e = 1): Config {
-  const M: Member[] = [];
-  for (let i = 0; i < members; i++) M.push({ name: `n${i}`, id: `r${i}`, boot: 1 });
-  const r = members - Math.floor(members / 2);
-  return {
-    cluster: 'c',
-    epoch: e,
-    seats: members,
-    members: M,
-    mergeSize: r,
-    uniform: false,
-    mergeAll: false,
-    prev: null,
-  };
+export function configOf(size: number, epoch = 1): ClusterConfig {
+  const members = Array.from({ length: size }, (_, i) => ({ name: `n${i}`, id: `r${i}` }));
+  return { ...firstConfig('c', size, members, 'memory'), epoch };
 }
 
 /** Proposer i lives on member i; it has the id 10 * (i + 1). */
 export class SmallCluster {
-  config: Config;
+  config: ClusterConfig;
   readonly acceptors: Acceptor[] = [];
   readonly proposers: Proposer[] = [];
   readonly outcomes: Map<Operation, Outcome> = new Map();
@@ -55,7 +46,7 @@ export class SmallCluster {
     this.config = configOf(members);
     for (let i = 0; i < members; i++) {
       const acceptor = createAcceptor(this.config.members[i] as Member, false);
-      adopt(acceptor, this.config);
+      adopt(acceptor, this.config, 1);
       this.acceptors.push(acceptor);
       const base = createProposer(10 * (i + 1));
       const proposer: Proposer = { ...base, limits: { ...base.limits, ...limits } };

@@ -1,7 +1,6 @@
 /**
  * Negative controls: one rule of the protocol switched off each (PROTOCOL.md). A control names how it is caught: by
- * random runs of a scenario within a number of seeds, by a script of steps (directed/), by both, or by a test
- * elsewhere.
+ * random runs of a scenario within a number of seeds, by a script of steps (directed/), or by both.
  */
 import type { Replacement } from '../cores.ts';
 
@@ -14,23 +13,22 @@ export interface Control {
   readonly replacements: readonly Replacement[];
   /** Rules of the shell around the cores that are switched off. */
   readonly shell?: readonly ShellRule[];
-  /**
-   * A rule that the simulation of the cores does not contain: the test that switches it off, as `file: how its name
-   * begins`.
-   */
-  readonly test?: string;
 }
 
 export type ShellRule =
-  /** Who serves its state has adopted the configuration it is for. */
+  /** A source adopts the configuration before it serves a state transfer. */
   | 'seal'
-  /** Who lost its state is another incarnation. */
-  | 'new-boot'
-  /** All members lost their state before a fresh configuration is decided. */
-  | 'fresh-by-all'
-  /**
-   * State is lost, and steps are taken, only while enough members are left to go on. Not a rule of safety: with others.
-   */
+  /** A member that has lost its tables is not complete. */
+  | 'lost-tables'
+  /** It does no state transfer in the epoch of the loss. */
+  | 'lost-epoch'
+  /** A key that has changed since the pre-copy is copied again. */
+  | 'changed-keys'
+  /** The pre-copied entry of such a key is deleted first. */
+  | 'replace-keys'
+  /** The `restart` step needs every member to have lost its state. */
+  | 'restart-by-all'
+  /** Losses and steps happen only while enough members remain. This is not a safety rule. */
   | 'careful';
 
 export function one(module: string, from: string, to: string): readonly Replacement[] {

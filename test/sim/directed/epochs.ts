@@ -1,5 +1,5 @@
 /** Schedules over epochs: who merges from whom, and what old and inherited acceptances are worth. */
-import { incarnationOf } from './stage.ts';
+import { memberOf } from './stage.ts';
 import type { Script } from './script.ts';
 import type { Stage } from './stage.ts';
 
@@ -20,20 +20,24 @@ function look(stage: Stage, name: string, members: string, clock = 200): void {
   stage.round(name, members);
 }
 
+function replace(stage: Stage, leaving: string, joining: string): void {
+  stage.decide({ kind: 'replace', id: leaving, member: memberOf(joining) });
+}
+
 export const EPOCH_SCRIPTS: readonly Script[] = [
   {
     control: 'inherited-unpromised',
     story: 'D merges X from A before the Accept comes; Z is chosen at B and D; the next change of X overwrites it',
     members: 'ABC',
     steps: (stage) => {
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'C' });
-      for (const member of 'ABD') stage.adopt(member);
+      replace(stage, 'C', 'D');
+      stage.adopt('ABD');
       for (const name of 'XZ') stage.proposer(name, 19);
       stage.change('X');
       for (let i = 0; i < 2; i++) stage.read('X'); // its next ballot is some rounds ahead
       stage.deliver('X', 'AB', 'prepare');
       stage.deliver('X', 'A', 'accept');
-      stage.merge('D', 'AB');
+      stage.transfer('D', 'AB');
       stage.deliver('X', 'D', 'accept');
       stage.cut('Z', 'A');
       stage.change('Z');
@@ -51,10 +55,8 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'B');
       putClassic(stage, 'Y', 'AC', 'C', 5);
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'A' });
-      stage.adopt('B');
-      stage.adopt('D');
-      stage.merge('D', 'AB');
+      replace(stage, 'A', 'D');
+      stage.transfer('D', 'AB');
       stage.proposer('W', 100);
       stage.read('W');
       stage.round('W', 'BD');
@@ -70,9 +72,9 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AC', 'A', 100);
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'C' });
-      for (const member of 'ABD') stage.adopt(member);
-      stage.merge('D', 'BC');
+      replace(stage, 'C', 'D');
+      stage.adopt('ABD');
+      stage.transfer('D', 'BC');
       stage.proposer('Y');
       stage.cut('Y', 'AC');
       stage.put('Y');
@@ -93,9 +95,9 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.put('X', true);
       stage.deliverSilently('X', 'ABC', 'prepare');
       look(stage, 'V', 'ABC', 9);
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'C' });
-      for (const member of 'ABD') stage.adopt(member);
-      stage.merge('D', 'AB');
+      replace(stage, 'C', 'D');
+      stage.adopt('ABD');
+      stage.transfer('D', 'AB');
       stage.proposer('Y');
       stage.erase('Y', 'A', 'ABD');
       stage.round('Y', 'ABD');
@@ -110,49 +112,150 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     },
   },
   {
-    control: 'few-merge-always',
-    story: 'X is chosen at A, B, E; E leaves; F takes the seat of A and merges from C and D, which missed X',
-    members: 'ABCDE',
-    steps: (stage) => {
-      putClassic(stage, 'X', 'ABE', 'ABE');
-      stage.decide({ kind: 'vacate', name: 'E' });
-      for (const member of 'ABCDE') stage.adopt(member);
-      stage.decide({ kind: 'replace', member: incarnationOf('F'), leaving: 'A' });
-      for (const member of 'BCDF') stage.adopt(member);
-      stage.merge('F', 'CDB');
-      look(stage, 'Z', 'CDF');
-    },
-  },
-  {
-    control: 'no-merge-after-vacate',
-    story: 'X is chosen at A and B; the seat of B is vacated; D takes the seat of A and merges from C, which missed X',
+    control: 'no-resync',
+    story: 'X is chosen at A and B; A is removed, and then B: C is left, which missed X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
-      stage.decide({ kind: 'vacate', name: 'B' });
-      for (const member of 'ABC') stage.adopt(member);
-      stage.merge('A', 'AB');
-      stage.merge('C', 'CB');
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'A' });
-      for (const member of 'CD') stage.adopt(member);
-      stage.merge('D', 'C');
+      stage.decide({ kind: 'remove', id: 'A' });
+      stage.transfer('C', 'CB');
+      stage.decide({ kind: 'remove', id: 'B' });
+      stage.adopt('C');
+      look(stage, 'Z', 'C');
+    },
+  },
+  {
+    control: 'too-few-previous-sources',
+    story: 'X is chosen at A and B; A is removed; C copies from itself alone, and D replaces B and copies from C',
+    members: 'ABC',
+    steps: (stage) => {
+      putClassic(stage, 'X', 'AB', 'AB');
+      stage.decide({ kind: 'remove', id: 'A' });
+      stage.transfer('C', 'CB');
+      replace(stage, 'B', 'D');
+      stage.transfer('D', 'C');
       look(stage, 'Z', 'CD');
     },
   },
   {
-    control: 'no-merge-after-shrink',
-    story: 'X is chosen at A and B; three seats become two, and two become one: C is left, which missed X',
+    control: 'votes-two-steps-behind',
+    story: 'X is chosen at A, B and C; A and then B are removed before D and E have copied X; D and E are a quorum',
+    members: 'ABCDE',
+    steps: (stage) => {
+      putClassic(stage, 'X', 'ABC', 'ABC');
+      for (const id of 'AB') stage.decide({ kind: 'remove', id });
+      stage.adopt('CDE');
+      look(stage, 'Z', 'DE');
+    },
+  },
+  {
+    control: 'incomplete-source',
+    story: 'X is chosen at A and B; D replaces A and E replaces B; E copies from C and from D, which is still empty',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
-      stage.decide({ kind: 'shrink', name: 'A' });
-      for (const member of 'ABC') stage.adopt(member);
-      stage.merge('B', 'BC');
-      stage.merge('C', 'CB');
-      stage.decide({ kind: 'shrink', name: 'B' });
-      stage.adopt('C');
-      stage.merge('C', 'C');
-      look(stage, 'Z', 'C');
+      replace(stage, 'A', 'D');
+      replace(stage, 'B', 'E');
+      stage.transfer('E', 'CDB');
+      look(stage, 'Z', 'CE');
+    },
+  },
+  {
+    control: 'fast-during-transfer',
+    story: 'C alone accepts X and is removed; A and B take Y fast, which is chosen; A then inherits X from C',
+    members: 'ABC',
+    steps: (stage) => {
+      putClassic(stage, 'X', 'AC', 'C');
+      stage.decide({ kind: 'remove', id: 'C' });
+      stage.adopt('AB');
+      stage.proposer('Y');
+      stage.put('Y');
+      stage.round('Y', 'AB');
+      stage.transfer('A', 'AC');
+      look(stage, 'Z', 'AB');
+    },
+  },
+  {
+    control: 'purges-during-transfer',
+    story: 'A reads X from its sources; X is erased and purged; the merge brings X back',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.cut('X', 'C');
+      stage.put('X', true);
+      stage.round('X', 'AB');
+      stage.decide({ kind: 'remove', id: 'C' });
+      stage.copy('A', 'AB');
+      stage.proposer('Y');
+      stage.erase('Y', 'A', 'AB');
+      stage.round('Y', 'AB');
+      stage.deliver('Y', 'AB', 'forget');
+      look(stage, 'U', 'AB', 20);
+      stage.merge('A');
+      look(stage, 'Z', 'AB');
+    },
+  },
+  {
+    control: 'inherited-over-promise',
+    story: 'A accepts X; B, C and D promise Y and report nothing; B and C inherit X and then get its Accept',
+    members: 'ABCDE',
+    steps: (stage) => {
+      stage.decide({ kind: 'remove', id: 'E' });
+      stage.adopt('ABCD');
+      putClassic(stage, 'X', 'ABC', 'A');
+      putClassic(stage, 'Y', 'BCD', '');
+      for (const member of 'BC') stage.transfer(member, 'ADE');
+      stage.deliver('X', 'BC', 'accept');
+      stage.deliver('Y', 'BCD', 'accept');
+    },
+  },
+  {
+    control: 'merge-overwrites',
+    story: 'A and B read X from their sources; Y changes the key; the merges put X back',
+    members: 'ABC',
+    steps: (stage) => {
+      putClassic(stage, 'X', 'AB', 'AB');
+      stage.decide({ kind: 'remove', id: 'C' });
+      for (const member of 'AB') stage.copy(member, 'AB');
+      stage.proposer('Y');
+      stage.change('Y');
+      stage.round('Y', 'AB');
+      for (const member of 'AB') stage.merge(member);
+      look(stage, 'Z', 'AB');
+    },
+  },
+  {
+    control: 'floor-not-transferred',
+    story: 'X is applied, erased and purged; B replaces A, the only member; the retry of X applies it again',
+    members: 'A',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.put('X', true);
+      stage.deliverSilently('X', 'A', 'prepare');
+      look(stage, 'V', 'A', 4);
+      stage.proposer('Y', 8);
+      stage.erase('Y', 'A', 'A');
+      stage.round('Y', 'A');
+      stage.deliver('Y', 'A', 'forget');
+      look(stage, 'U', 'A', 20);
+      replace(stage, 'A', 'B');
+      stage.transfer('B', 'A');
+      stage.learns('X');
+      stage.round('X', 'B');
+      look(stage, 'Z', 'B');
+    },
+  },
+  {
+    control: 'votes-in-lost-epoch',
+    story: 'A promises X and then Y, loses its table, copies from B and C, and accepts both',
+    members: 'ABC',
+    steps: (stage) => {
+      putClassic(stage, 'X', 'AB', '');
+      putClassic(stage, 'Y', 'AC', '');
+      stage.lose('A');
+      stage.transfer('A', 'BC');
+      stage.deliver('X', 'AB', 'accept');
+      stage.deliver('Y', 'AC', 'accept');
     },
   },
   {
@@ -161,35 +264,35 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AC', '');
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'A' });
+      replace(stage, 'A', 'D');
       stage.adopt('D');
-      stage.merge('D', 'BC');
+      stage.transfer('D', 'BC');
       stage.deliver('X', 'AC', 'accept');
-      for (const member of 'BC') stage.adopt(member);
+      stage.adopt('BC');
       look(stage, 'Z', 'BD');
     },
   },
   {
     control: 'joiner-votes-blank',
-    story: 'X is chosen at A and B; D takes the seat of A and votes at once: C and D know nothing',
+    story: 'X is chosen at A and B; D replaces A and votes at once: C and D know nothing',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'A' });
-      for (const member of 'BCD') stage.adopt(member);
+      replace(stage, 'A', 'D');
+      stage.adopt('BCD');
       look(stage, 'Z', 'CD');
-      stage.merge('D', 'BC');
+      stage.transfer('D', 'BC');
     },
   },
   {
-    control: 'merges-from-one',
-    story: 'X is chosen at A and B; D takes the seat of A and merges from C alone, which missed X',
+    control: 'too-few-sources',
+    story: 'X is chosen at A and B; D replaces A and merges from C alone, which missed X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'A' });
-      for (const member of 'BCD') stage.adopt(member);
-      stage.merge('D', 'CB');
+      replace(stage, 'A', 'D');
+      stage.adopt('BCD');
+      stage.transfer('D', 'CB');
       look(stage, 'Z', 'CD');
     },
   },
@@ -199,9 +302,9 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', '');
-      stage.decide({ kind: 'replace', member: incarnationOf('D'), leaving: 'A' });
-      for (const member of 'ABCD') stage.adopt(member);
-      stage.merge('D', 'BC');
+      replace(stage, 'A', 'D');
+      stage.adopt('ABCD');
+      stage.transfer('D', 'BC');
       stage.deliver('X', 'AB', 'accept');
       look(stage, 'Z', 'CD');
     },

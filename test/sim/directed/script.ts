@@ -7,7 +7,7 @@ export interface Script {
   /** The control whose rule it is about; null: it holds for a reason that no one rule gives. */
   readonly control: string | null;
   readonly story: string;
-  /** Letters of the founders, one seat each. */
+  /** The letters of the initial members. */
   readonly members: string;
   readonly steps: (stage: Stage) => void;
 }

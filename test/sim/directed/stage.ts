@@ -9,14 +9,16 @@
  */
 import { History } from '../history.ts';
 import { Invariants, Violation } from '../invariants.ts';
-import { placeOf, quorumSize } from '../../../kv/paxos/quorum.ts';
-import type { Acceptor, AcceptorEffect, SealedState } from '../../../kv/paxos/acceptor.ts';
+import { placeOf } from '../../../kv/paxos/quorum.ts';
+import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import { bindOf, type Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
 import type { Ballot, Bind, Cell, Config, Member, Lifetime, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
-import type { ConfigStep } from '../../../kv/membership/config.ts';
+import type { SourceState } from '../../../kv/paxos/transfer.ts';
+import { firstConfig, type Step } from '../../../kv/membership/config.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import type { ShellRule } from '../controls/control.ts';
 import type { Cores } from '../cores.ts';
 import type { HistoryOperation, Value } from '../linearizable.ts';
@@ -36,8 +38,8 @@ interface Actor {
 }
 
 /** The member of that letter, as configurations list it. */
-export function incarnationOf(name: string): Member {
-  return { name, id: `record of ${name}`, boot: 1 };
+export function memberOf(name: string): Member {
+  return { name, id: name };
 }
 
 export class Stage {
@@ -46,30 +48,25 @@ export class Stage {
   readonly #invariants = new Invariants();
   readonly #history = new History();
   readonly #acceptors = new Map<string, Acceptor>();
+  readonly #syncedEpochs = new Map<string, number>();
+  readonly #lostEpochs = new Map<string, number>();
+  /** What each member has read from its sources and not merged yet. */
+  readonly #copies = new Map<string, readonly SourceState[] | null>();
   readonly #actors = new Map<string, Actor>();
   readonly #open = new Map<Operation, HistoryOperation | null>();
   readonly #erases = new Map<number, true>();
+  #newest: ClusterConfig;
   #ids = 0;
   #nowMs = 0;
 
-  /** `members`: letters of the founders, one seat each. */
+  /** `members`: the letters of the initial members. */
   constructor(cores: Cores, members: string, off: readonly ShellRule[] = []) {
     this.#cores = cores;
     this.#off = off;
-    const M = [...members].map(incarnationOf);
-    const N = M.length;
-    const r = N - quorumSize(N) + 1;
-    this.#invariants.onConfig({
-      cluster: 'c',
-      epoch: 1,
-      seats: N,
-      members: M,
-      mergeSize: r,
-      uniform: true,
-      mergeAll: false,
-      prev: null,
-    });
-    for (const name of members) this.adopt(name);
+    this.#newest = firstConfig('c', members.length, [...members].map(memberOf), 'memory');
+    this.#invariants.onConfig(this.#newest);
+    for (const name of members) this.#syncedEpochs.set(name, 1);
+    this.adopt(members);
   }
 
   /** A proposer outside of the members; the letter's place in the alphabet is its number, so Z's ballots beat X's. */
@@ -180,7 +177,7 @@ export class Stage {
   cut(name: string, members: string): void {
     const { proposer } = this.#actor(name);
     for (const member of members) {
-      const place = placeOf(proposer.config as Config, incarnationOf(member));
+      const place = placeOf(proposer.config as Config, memberOf(member));
       if (place < 0) continue;
       this.#propose(name, (_, out) => this.#cores.stepConnected(proposer, place, false, this.#nowMs, out));
     }
@@ -191,18 +188,22 @@ export class Stage {
   }
 
   /** Decides the next configuration; nobody knows it yet. */
-  decide(step: ConfigStep): void {
-    this.#invariants.onConfig(this.#cores.nextConfig(this.#newest, step));
+  decide(step: Step): void {
+    this.#newest = this.#cores.nextConfig(this.#newest, step);
+    this.#invariants.onConfig(this.#newest);
   }
 
-  /**
-   * The member adopts configurations up to that epoch (the newest), in order. A blank one begins with the last of them.
-   */
-  adopt(name: string, e: number = this.#newest.epoch): void {
-    const acceptor = this.#at(name);
-    const first = acceptor.epoch === 0 ? e : acceptor.epoch + 1;
-    for (let next = first; next <= e; next++) this.#cores.adopt(acceptor, this.#invariants.configAt(next));
-    if (acceptor.active) this.#invariants.onActive(acceptor.me, acceptor.epoch);
+  /** These members adopt the newest configuration. */
+  adopt(members: string): void {
+    for (const name of members) this.#cores.adopt(this.#at(name), this.#newest, this.#syncedEpochs.get(name) ?? 0);
+  }
+
+  /** The member loses its table and keeps its id. */
+  lose(name: string): void {
+    this.#acceptors.delete(name);
+    this.#syncedEpochs.delete(name);
+    if (!this.#off.includes('lost-epoch')) this.#lostEpochs.set(name, this.#newest.epoch);
+    this.adopt(name);
   }
 
   /** The proposer learns the configuration of that epoch (the newest). */
@@ -212,20 +213,31 @@ export class Stage {
     this.#propose(name, (proposer, out) => this.#cores.stepConfig(proposer, config, all, this.#nowMs, out));
   }
 
-  /** It merges from as many of these as it needs, in this order; they adopt the configuration before they serve. */
-  merge(name: string, sources: string): void {
-    const acceptor = this.#at(name);
-    const config = acceptor.config as Config;
-    const adoption = this.#cores.sourcesOf(config);
-    const states: SealedState[] = [];
-    for (const source of sources) {
-      if (this.#at(source).epoch < config.epoch && !this.#off.includes('seal')) this.adopt(source, config.epoch);
-      const state = this.#cores.serveSnapshot(this.#at(source), config);
-      if (state !== null && states.length < adoption.need) states.push(state);
-    }
-    if (acceptor.active || states.length < adoption.need) return;
-    this.#cores.merge(acceptor, states, adoption.from, []);
-    this.#invariants.onActive(acceptor.me, acceptor.epoch);
+  /** The member reads the key from as many of these candidates as it needs, in this order, if it needs a transfer. */
+  copy(name: string, candidates: string): void {
+    this.adopt(this.#off.includes('seal') ? name : name + candidates);
+    if (this.#at(name).isComplete || this.#lostEpochs.get(name) === this.#newest.epoch) return;
+    const states = [...candidates].map((id) => {
+      const { floor, keys } = this.#at(id);
+      const entries = Array.from(keys, ([key, entry]) => [key, { ...entry }] as const);
+      return { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0, floor, entries };
+    });
+    this.#copies.set(name, this.#cores.selectSources(this.#newest, states));
+  }
+
+  /** The member merges what it has read, which completes its state transfer. */
+  merge(name: string): void {
+    const states = this.#copies.get(name) ?? null;
+    if (states === null) return;
+    this.#copies.delete(name);
+    this.#cores.merge(this.#at(name), this.#newest, states);
+    this.#syncedEpochs.set(name, this.#newest.epoch);
+    this.adopt(name);
+  }
+
+  transfer(name: string, candidates: string): void {
+    this.copy(name, candidates);
+    this.merge(name);
   }
 
   /** What was broken, or null. */
@@ -240,14 +252,10 @@ export class Stage {
     }
   }
 
-  get #newest(): Config {
-    return this.#invariants.configs.at(-1) as Config;
-  }
-
   #at(name: string): Acceptor {
     let acceptor = this.#acceptors.get(name);
     if (acceptor === undefined) {
-      acceptor = this.#cores.createAcceptor(incarnationOf(name), false);
+      acceptor = this.#cores.createAcceptor(memberOf(name), false);
       this.#acceptors.set(name, acceptor);
     }
     return acceptor;

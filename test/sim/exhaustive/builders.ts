@@ -1,8 +1,7 @@
 /** Short words for writing scenarios down. */
-import { foundConfig } from '../../../kv/membership/config.ts';
-import { incarnation, memberName } from './names.ts';
-import type { ConfigStep } from '../../../kv/membership/config.ts';
-import type { Config } from '../../../kv/paxos/messages.ts';
+import { firstConfig, type Step } from '../../../kv/membership/config.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
+import { memberName, memberOf } from './names.ts';
 import type { Replacement } from '../cores.ts';
 import type { OperationPlan, PrefixStep, Variant } from './scenario.ts';
 
@@ -23,21 +22,21 @@ export function only(operations: readonly OperationPlan[], rest: Partial<Variant
   return [{ name: 'one', first: founded(3), operations, ...rest }];
 }
 
-/** The first configuration: members 0, 1, ... on that many seats or more. */
-export function founded(members: number, seats: number = members): Config {
-  const M = Array.from({ length: members }, (_, m) => incarnation(m));
-  return foundConfig({ cluster: 'search', clusterSize: seats, members: M });
+/** The first configuration, with the members 0, 1, and so on. */
+export function founded(members: number, size: number = members): ClusterConfig {
+  return firstConfig('search', size, count(members).map(memberOf), 'memory');
 }
 
-export const fill = (m: number): ConfigStep => ({ kind: 'fill', member: incarnation(m) });
-/** Anew, with this one member. */
-export const fresh = (m: number): ConfigStep => ({ kind: 'fresh', members: [incarnation(m)] });
-export const vacate = (m: number): ConfigStep => ({ kind: 'vacate', name: memberName(m) });
-export const shrink = (m: number): ConfigStep => ({ kind: 'shrink', name: memberName(m) });
-export const grow = (m: number | null): ConfigStep => ({ kind: 'grow', member: m === null ? null : incarnation(m) });
-export const replace = (leaving: number, m: number): ConfigStep => {
-  return { kind: 'replace', member: incarnation(m), leaving: memberName(leaving) };
-};
+export const fill = (m: number): Step => ({ kind: 'add', member: memberOf(m), grows: false });
+export const grow = (m: number): Step => ({ kind: 'add', member: memberOf(m), grows: true });
+export const remove = (m: number): Step => ({ kind: 'remove', id: memberName(m) });
+export const replace = (old: number, m: number): Step => ({
+  kind: 'replace',
+  id: memberName(old),
+  member: memberOf(m),
+});
+export const resize = (by: 1 | -1): Step => ({ kind: 'resize', by });
+export const restart = (m: number): Step => ({ kind: 'restart', members: [memberOf(m)] });
 
 /** With so many ballots of history in a cell. */
 export function history(kept: number): readonly Replacement[] {

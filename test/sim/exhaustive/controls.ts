@@ -35,15 +35,15 @@ const CAUGHT_IN: readonly (readonly [scenario: string, controls: readonly string
   ['late-end', ['lifetimes-by-counter']],
   ['late-fast-value', ['put-finishes-by-read']],
   ['four-members', ['fast-by-three-quarters']],
-  ['replace', ['no-epoch-check', 'joiner-votes-blank', 'merges-from-one', 'serves-unsealed']],
+  ['replace', ['no-epoch-check', 'joiner-votes-blank', 'too-few-sources', 'serves-unsealed']],
   ['low-rounds', ['round-leads-ballot']],
   ['low-floors', ['floor-by-round']],
   ['inherited-read', ['inherited-counts']],
-  ['vacate-fill', ['no-merge-after-vacate']],
-  ['three-two-one', ['no-merge-after-shrink']],
-  ['skipped-decrease', ['serves-though-skipped']],
-  ['grow-replace', ['few-merge-always']],
-  ['fresh-retry', ['fresh-forgets-retries']],
+  ['remove-put', ['fast-during-transfer', 'merge-overwrites']],
+  ['remove-purge', ['purges-during-transfer']],
+  ['three-two-one', ['no-resync', 'votes-two-steps-behind', 'too-few-previous-sources']],
+  ['skipped-decrease', ['incomplete-source']],
+  ['restart-retry', ['restart-forgets-retries']],
 ];
 
 function shared(name: string, scenario: string): ExhaustiveControl {

@@ -1,5 +1,5 @@
 /** The scopes that are searched over several configurations, decided in order and each at any time. */
-import { across, count, fill, founded, fresh, grow, only, replace, shrink, vacate } from './builders.ts';
+import { across, count, fill, founded, only, remove, replace, resize, restart } from './builders.ts';
 import type { Scenario, Variant } from './scenario.ts';
 
 const three = count(3);
@@ -10,6 +10,7 @@ function quick(name: string, about: string, variants: readonly Variant[]): Scena
 }
 
 const REPLACED = { first: founded(3), steps: [replace(0, 3)] };
+const REMOVED = { first: founded(3), steps: [remove(2)] };
 
 export const EPOCH_SCENARIOS: readonly Scenario[] = [
   quick(
@@ -26,7 +27,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'fill',
-    'two of three found the cluster, the third seat is filled, while two put',
+    'two of three members bootstrap, and the third joins during two puts',
     only([across('put', 1, [[1], []]), across('put', 2, [[], [1]])], { first: founded(2, 3), steps: [fill(2)] }),
   ),
   quick(
@@ -83,20 +84,41 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     ),
   ),
   quick(
-    'vacate-fill',
-    'a value at two of three, the seat of one vacated and filled by another',
-    only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [1], [1]], classic)], {
-      first: founded(3),
-      steps: [vacate(0), fill(3)],
-      prefix: [{ operation: 0, members: [0, 1] }],
-    }),
+    'remove-put',
+    'one member has accepted a value and is removed; a put and a read while the other two transfer',
+    only(
+      [
+        across('put', 1, [[1], []], classic),
+        across('put', 2, [[], [1]]),
+        across('read', 3, [[], [2]], { ...classic, after: [1] }),
+      ],
+      {
+        ...REMOVED,
+        prefix: [
+          { operation: 0, members: [0, 2], steps: 1 },
+          { operation: 0, members: [2], steps: 1 },
+        ],
+      },
+    ),
+  ),
+  quick(
+    'remove-purge',
+    'a key is erased, purged and read while the remaining members transfer',
+    only(
+      [
+        across('put', 1, [[1], []], { ...classic, mortal: true }),
+        across('erase', 2, [[], [1]]),
+        across('read', 3, [[], [3]], { ...classic, after: [1] }),
+      ],
+      { ...REMOVED, forgets: true, prefix: [{ operation: 0, members: three }] },
+    ),
   ),
   quick(
     'three-two-one',
     'a value at two of three, and two decreases',
     only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [1], [1]], classic)], {
       first: founded(3),
-      steps: [shrink(0), shrink(1)],
+      steps: [remove(0), remove(1)],
       prefix: [{ operation: 0, members: [0, 1] }],
     }),
   ),
@@ -105,25 +127,25 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'a value at two of three, two decreases and a replacement, which members may sleep through',
     only([across('put', 1, [[1], [], [], []], classic), across('read', 2, [[], [], [], [1]], classic)], {
       first: founded(3),
-      steps: [shrink(2), shrink(0), replace(1, 3)],
+      steps: [remove(2), remove(0), replace(1, 3)],
       prefix: [{ operation: 0, members: [0, 2] }],
     }),
   ),
   quick(
     'grow-replace',
-    'a value at two of three, a fourth seat, filled, and a replacement',
+    'a value at two of three, a fourth vote, a fourth member, and a replacement',
     only([across('put', 1, [[1], [], [], []], classic), across('read', 2, [[], [], [], [1]], classic)], {
       first: founded(3),
-      steps: [grow(null), fill(3), replace(0, 4)],
+      steps: [resize(1), fill(3), replace(0, 4)],
       prefix: [{ operation: 0, members: [0, 1] }],
     }),
   ),
   quick(
-    'fresh-retry',
+    'restart-retry',
     'a value is lost with all members, a new cluster begins, and the put that made it is retried',
     only([across('put', 1, [[1], [1, 2]])], {
       first: founded(1),
-      steps: [fresh(1)],
+      steps: [restart(1)],
       prefix: [{ operation: 0, members: [0], steps: 1 }],
     }),
   ),

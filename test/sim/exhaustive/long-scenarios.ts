@@ -1,5 +1,5 @@
 /** Larger scopes, on demand: some are searched whole within minutes, others as far as memory and time allow. */
-import { across, count, everyOrder, founded, grow, history, only, op, replace, shrink } from './builders.ts';
+import { across, count, everyOrder, founded, grow, history, only, op, remove, replace } from './builders.ts';
 import type { Draft } from './builders.ts';
 import type { Scenario, Variant } from './scenario.ts';
 
@@ -179,7 +179,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
       ],
       {
         first: founded(3),
-        steps: [shrink(0), shrink(1)],
+        steps: [remove(0), remove(1)],
       },
     ),
   ),

@@ -5,9 +5,11 @@
 import { PlainEntries } from '../../../kv/paxos/entries.ts';
 import { compareBallots, isLower, sameBallot } from '../../../kv/paxos/ballot.ts';
 import { ballotText, cellText, Interner } from './intern.ts';
+import { memberName, memberOf } from './names.ts';
 import { NO_REPLY } from './words.ts';
-import type { Acceptor, AcceptorEffect, SealedState } from '../../../kv/paxos/acceptor.ts';
-import type { Config, Entry, Member, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
+import type { Config, Entry, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import type { Progress, SourceState } from '../../../kv/paxos/transfer.ts';
 import type { Cores } from '../cores.ts';
 import type { Words } from './words.ts';
 
@@ -23,11 +25,8 @@ export interface MemberStep {
   readonly violation: string | null;
 }
 
-export interface AdoptStep {
-  readonly state: number;
-  /** How many states have to be merged before it votes; 0: none. */
-  readonly need: number;
-}
+type MemberAcceptor = Acceptor & { syncedEpoch: number };
+type Page = Progress & SourceState;
 
 const PAIRED = 0x10000;
 /**
@@ -38,26 +37,30 @@ const CLOCK = 1_000_000;
 export class Members {
   readonly #cores: Cores;
   readonly #words: Words;
-  readonly #incarnations: readonly Member[];
-  readonly #states: Interner<Acceptor> = new Interner('states of members');
-  readonly #sealed: Interner<SealedState> = new Interner('sealed states');
+  readonly #states: Interner<MemberAcceptor> = new Interner('states of members');
+  readonly #pages: Interner<Page> = new Interner('pages');
   readonly #steps: Map<number, MemberStep> = new Map();
   readonly #observations: Map<number, number> = new Map();
-  readonly #needs: Map<number, number> = new Map();
-  readonly #adoptions: Map<string, AdoptStep> = new Map();
+  readonly #adoptions: Map<string, number> = new Map();
 
-  constructor(cores: Cores, words: Words, incarnations: readonly Member[]) {
+  constructor(cores: Cores, words: Words) {
     this.#cores = cores;
     this.#words = words;
-    this.#incarnations = incarnations;
   }
 
-  blank(member: number): number {
-    return this.#keep(this.#cores.createAcceptor(this.#incarnations[member] as Member, false));
+  /** The members of the first configuration are complete in it. The other nodes know nothing. */
+  initial(member: number, first: Config): number {
+    const blank = this.#cores.createAcceptor(memberOf(member), false);
+    if (!this.#cores.hasMember(first, blank.me.id)) return this.#keep({ ...blank, syncedEpoch: 0 });
+    return this.adopt(this.#keep({ ...blank, syncedEpoch: 1 }), member, first);
   }
 
-  at(state: number): Acceptor {
+  at(state: number): MemberAcceptor {
     return this.#states.at(state);
+  }
+
+  pageAt(page: number): Page {
+    return this.#pages.at(page);
   }
 
   /** The incarnation that the member holds, to be watched; -1: none, or not bound to anything. */
@@ -111,80 +114,78 @@ export class Members {
     return after;
   }
 
-  adopt(state: number, member: number, config: Config): AdoptStep {
+  adopt(state: number, member: number, config: Config): number {
     const at = `${state} ${member} ${config.epoch}`;
-    let step = this.#adoptions.get(at);
-    if (step === undefined) {
+    let after = this.#adoptions.get(at);
+    if (after === undefined) {
       const acceptor = this.#copy(state, member);
-      const adoption = this.#cores.adopt(acceptor, config);
-      const need = adoption.kind === 'merges' ? adoption.need : 0;
-      if (need > 0) this.#needs.set(config.epoch, need);
-      step = { state: adoption.kind === 'lags' ? state : this.#keep(acceptor), need };
-      this.#adoptions.set(at, step);
+      this.#cores.adopt(acceptor, config, acceptor.syncedEpoch);
+      after = this.#keep(acceptor);
+      this.#adoptions.set(at, after);
     }
-    return step;
+    return after;
   }
 
-  /** How many states those need who merge into the configuration; 0: nobody has had to. */
-  needFor(config: Config): number {
-    return this.#needs.get(config.epoch) ?? 0;
+  /** Whether the core would ever select this member as a source: it is tried first, before members that qualify. */
+  canServe(state: number, member: number, config: Config): boolean {
+    const own = { id: memberName(member), syncedEpoch: this.at(state).syncedEpoch };
+    return [config, config.prev as Config].some(({ members, syncEpoch }) => {
+      const others = members.filter(({ id }) => id !== own.id).map(({ id }) => ({ id, syncedEpoch: syncEpoch }));
+      return this.#cores.selectSources(config, [own, ...others])?.includes(own) === true;
+    });
   }
 
-  /** The sealed state that the member hands to those that merge into `config`, or -1. */
-  serve(state: number, member: number, config: Config): number {
-    const sealed = this.#cores.serveSnapshot(this.#copy(state, member), config);
-    return sealed === null ? -1 : this.#keepSealed(sealed);
+  serve(state: number, member: number): number {
+    const { syncedEpoch, floor, keys } = this.at(state);
+    const page = { id: memberName(member), syncedEpoch, floor, entries: [...keys] };
+    return this.#pages.id(pageText(page), () => page);
   }
 
-  /** Its own state at the end of the former epoch, for its own merge; -1: it was not active in it. */
-  ownSealed(state: number): number {
-    const { sealed } = this.at(state);
-    return sealed === null ? -1 : this.#keepSealed(sealed);
-  }
-
-  merge(state: number, member: number, sealed: readonly number[], prev: Config): number {
-    const acceptor = this.#copy(state, member);
-    const states = sealed.map((id) => this.#sealed.at(id));
-    this.#cores.merge(acceptor, states, prev, []);
-    return this.#keep(acceptor);
+  /** The state after the member has completed its state transfer from these pages; null if they are not enough. */
+  merge(state: number, member: number, pages: readonly number[]): number | null {
+    const config = this.at(state).config as Config;
+    const sources = this.#cores.selectSources(
+      config,
+      pages.map((page) => this.pageAt(page)),
+    );
+    if (sources === null) return null;
+    const acceptor = { ...this.#copy(state, member), syncedEpoch: config.epoch };
+    this.#cores.merge(acceptor, config, sources);
+    this.#cores.withdrawObservations(acceptor);
+    return this.adopt(this.#keep(acceptor), member, config);
   }
 
   describe(state: number): string {
     return acceptorText(this.at(state));
   }
 
-  describeSealed(sealed: number): string {
-    return sealedText(this.#sealed.at(sealed));
+  describePage(page: number): string {
+    return pageText(this.pageAt(page));
   }
 
-  #copy(state: number, member: number): Acceptor {
+  #copy(state: number, member: number): MemberAcceptor {
     const acceptor = this.at(state);
-    const me = this.#incarnations[member] as Member;
+    const me = memberOf(member);
     const keys = new PlainEntries();
     const entry = acceptor.keys.get(KEY);
     if (entry !== undefined) keys.set(KEY, { ...entry });
-    const place = acceptor.config?.members.findIndex((m) => m.name === me.name && m.boot === me.boot) ?? -1;
+    const place = acceptor.config?.members.findIndex(({ id }) => id === me.id) ?? -1;
     return { ...acceptor, me, place, keys, clock: CLOCK };
   }
 
   /** The clock is left out: it only shapes ballots, and those are the scenario's. */
-  #keep(acceptor: Acceptor): number {
+  #keep(acceptor: MemberAcceptor): number {
     return this.#states.id(acceptorText(acceptor), () => ({ ...acceptor, clock: 0 }));
   }
-
-  #keepSealed(sealed: SealedState): number {
-    return this.#sealed.id(sealedText(sealed), () => sealed);
-  }
 }
 
-function acceptorText(acceptor: Acceptor): string {
-  const { epoch: e, active, floor, sealed } = acceptor;
-  const head = `e${e}${active ? '' : ' inactive'} floor ${ballotText(floor)}: ${entryText(acceptor.keys.get(KEY))}`;
-  return sealed === null ? head : `${head} | ${sealedText(sealed)}`;
+function acceptorText({ epoch, active, isComplete, syncedEpoch, floor, keys }: MemberAcceptor): string {
+  const flags = `${active ? '' : ' inactive'}${isComplete ? '' : ' incomplete'}`;
+  return `e${epoch}${flags} synced ${syncedEpoch} floor ${ballotText(floor)}: ${entryText(keys.get(KEY))}`;
 }
 
-function sealedText({ epoch: e, floor, entries }: SealedState): string {
-  return `sealed for e${e} floor ${ballotText(floor)}: ${entryText([...entries][0]?.[1])}`;
+function pageText({ id, syncedEpoch, floor, entries }: Page): string {
+  return `${id} synced ${syncedEpoch} floor ${ballotText(floor)}: ${entryText([...entries][0]?.[1])}`;
 }
 
 function entryText(entry: Entry | undefined): string {

@@ -10,14 +10,14 @@ import { isLower } from '../../../kv/paxos/ballot.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
 import { expandEpochs } from './epochs.ts';
 import { Members } from './members.ts';
-import { incarnation, memberName, memberNumber } from './names.ts';
+import { memberNumber } from './names.ts';
 import type { Narrator } from './narrator.ts';
 import { Properties } from './properties.ts';
 import { ENDED, UNSTARTED } from './proposal-step.ts';
 import { Proposals } from './proposals.ts';
 import { copyMember, copyState, decode, encodeHead, encodeMember, initialState, join, withNumber } from './state.ts';
 import { NO_REPLY, Words } from './words.ts';
-import type { Config, Member } from '../../../kv/paxos/messages.ts';
+import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Cores } from '../cores.ts';
 import type { MemberStep } from './members.ts';
 import type { ProposalStep } from './proposal-step.ts';
@@ -52,26 +52,20 @@ export class Model {
 
   constructor(cores: Cores, variant: Scope) {
     this.variant = variant;
-    const incarnations = membersOf(variant.configs);
+    const count = new Set(variant.configs.flatMap(({ members }) => members.map(({ id }) => id))).size;
     const proposers = [...new Set(variant.operations.map(({ p }) => p))];
     this.#proposerOf = variant.operations.map(({ p }) => proposers.indexOf(p));
     this.#sharesProposer = variant.operations.map(({ p }) => variant.operations.filter((o) => o.p === p).length > 1);
-    this.shape = { operations: variant.operations.length, proposers: proposers.length, members: incarnations.length };
-    this.#alike = variant.alike ?? (variant.configs.length === 1 ? [[0, incarnations.length]] : []);
-    this.members = new Members(cores, this.words, incarnations);
-    this.proposals = new Proposals(cores, this.words, variant, incarnations.length);
+    this.shape = { operations: variant.operations.length, proposers: proposers.length, members: count };
+    this.#alike = variant.alike ?? (variant.configs.length === 1 ? [[0, count]] : []);
+    this.members = new Members(cores, this.words);
+    this.proposals = new Proposals(cores, this.words, variant, count);
     this.properties = new Properties(variant, this.words);
   }
 
-  /** Members of the first configuration are active in it, the others know nothing. */
   initial(): State {
     const first = this.variant.configs[0] as Config;
-    const acceptors: number[] = [];
-    for (let m = 0; m < this.shape.members; m++) {
-      const blank = this.members.blank(m);
-      const isMember = first.members.some((one) => one.name === memberName(m));
-      acceptors.push(isMember ? this.members.adopt(blank, m, first).state : blank);
-    }
+    const acceptors = Array.from({ length: this.shape.members }, (_, m) => this.members.initial(m, first));
     return initialState(this.shape, acceptors);
   }
 
@@ -197,8 +191,8 @@ export class Model {
     if (this.#plan(creator).mortal !== true)
       return `an erase of what operation ${creator} created, which has not ended`;
     const observers = state.members.filter((member) => member.observed.includes(life)).length;
-    const { seats: N } = this.variant.configs[0] as Config;
-    return observers >= quorumSize(N) ? null : `an erase was proposed on ${observers} observations`;
+    const { size } = this.variant.configs[0] as Config;
+    return observers >= quorumSize(size) ? null : `an erase was proposed on ${observers} observations`;
   }
 
   /** `isAlone`: nothing else of the state has changed since it was decoded. */
@@ -327,9 +321,4 @@ function forgetAcceptance(state: State, m: number, offer: number): void {
   const member = state.members[m] as MemberState;
   if (!member.accepted.includes(offer)) return;
   state.members[m] = { ...copyMember(member), accepted: member.accepted.filter((other) => other !== offer) };
-}
-
-function membersOf(configs: readonly Config[]): readonly Member[] {
-  const names = new Set(configs.flatMap((config) => config.members.map(({ name }) => name)));
-  return Array.from({ length: names.size }, (_, member) => incarnation(member));
 }

@@ -1,12 +1,12 @@
-/** Members of a search have numbers; configurations know them by these incarnations. */
+/** Members of a search have numbers; a configuration uses the same string as name and as id. */
 import type { Member } from '../../../kv/paxos/messages.ts';
 
 export function memberName(member: number): string {
   return `m${member}`;
 }
 
-export function incarnation(member: number): Member {
-  return { name: memberName(member), id: `record${member}`, boot: 1 };
+export function memberOf(member: number): Member {
+  return { name: memberName(member), id: memberName(member) };
 }
 
 export function memberNumber(name: string): number {

@@ -70,9 +70,12 @@ export class Narrator {
     return `${this.#name(m)} adopts epoch ${config.epoch}`;
   }
 
-  gift(giver: number, joiner: number, sealed: number): string {
-    const state = this.#model.members.describeSealed(sealed);
-    return `${this.#name(giver)}, sealed, gives its state to ${this.#name(joiner)}: ${state}`;
+  copy(m: number, source: number, page: number): string {
+    return `${this.#name(m)} reads from ${this.#name(source)}: ${this.#model.members.describePage(page)}`;
+  }
+
+  merge(m: number): string {
+    return `${this.#name(m)} merges what it has read`;
   }
 
   #operation(slot: number): string {

@@ -110,9 +110,7 @@ export class Properties {
 
   /** All was lost between them. What was chosen before must not be done again all the same. */
   #startsAnew(earlier: Offer, later: Offer): boolean {
-    return this.#variant.configs.some(
-      ({ epoch: e, fresh }) => fresh === true && earlier.b.epoch < e && e <= later.b.epoch,
-    );
+    return this.#variant.configs.some(({ resetEpoch }) => earlier.b.epoch < resetEpoch && resetEpoch <= later.b.epoch);
   }
 
   #judgeChosen(state: State, forgotten: Ballot): string | null {

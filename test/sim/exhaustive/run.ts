@@ -3,7 +3,7 @@ import { loadCores } from '../cores.ts';
 import { Model } from './model.ts';
 import { describePrefix, runPrefix } from './prefix.ts';
 import { search } from './search.ts';
-import type { Config } from '../../../kv/paxos/messages.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import type { ExhaustiveControl } from './controls.ts';
 import type { Scenario, Variant } from './scenario.ts';
 import type { Limits, SearchReport } from './search.ts';
@@ -61,7 +61,7 @@ async function searchVariant(
 ): Promise<SearchReport> {
   const cores = await loadCores([...(control?.replacements ?? []), ...(variant.settings ?? [])]);
   const configs = [variant.first];
-  for (const step of variant.steps ?? []) configs.push(cores.nextConfig(configs[configs.length - 1] as Config, step));
+  for (const step of variant.steps ?? []) configs.push(cores.nextConfig(configs.at(-1) as ClusterConfig, step));
   const { servesUnsealed = false, arrivesTwice = false } = control ?? {};
   const model = new Model(cores, { ...variant, configs, servesUnsealed, arrivesTwice });
   const report = await search(model, runPrefix(model), limits);

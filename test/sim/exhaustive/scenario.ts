@@ -1,6 +1,7 @@
 /** What a search is given: members, operations with the rounds of their attempts, and what else may happen. */
-import type { ConfigStep } from '../../../kv/membership/config.ts';
+import type { Step } from '../../../kv/membership/config.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import type { Replacement } from '../cores.ts';
 
 export type OperationKind = 'put' | 'change' | 'extend' | 'read' | 'erase' | 'collect' | 'settle';
@@ -52,8 +53,8 @@ export interface Scenario {
 export interface Variant {
   readonly name: string;
   /** The first configuration, and the steps from each to the next: decided in this order, each at any time. */
-  readonly first: Config;
-  readonly steps?: readonly ConfigStep[];
+  readonly first: ClusterConfig;
+  readonly steps?: readonly Step[];
   readonly operations: readonly OperationPlan[];
   readonly prefix?: readonly PrefixStep[];
   /** Ranges [from, to) of members that may be exchanged for each other. */

@@ -17,9 +17,8 @@ export interface MemberState {
   /** Incarnations that it held and watched, and those whose end it observed. */
   watched: number[];
   observed: number[];
-  /** States it has collected for its next merge, and those members (as bits) that gave them. */
-  collected: number[];
-  givers: number;
+  /** What it has read from the sources of its state transfer. */
+  pages: number[];
   /** Requests that it got, where each arrives once. */
   got: number[];
 }
@@ -61,8 +60,7 @@ export function initialState(shape: Shape, acceptors: readonly number[]): State 
       accepted: [],
       watched: [],
       observed: [],
-      collected: [],
-      givers: 0,
+      pages: [],
       got: [],
     })),
   };
@@ -100,7 +98,7 @@ export function encodeMember(m: MemberState): string {
   return (
     text +
     String.fromCharCode(m.accepted.length, ...m.accepted, m.watched.length, ...m.watched) +
-    String.fromCharCode(m.observed.length, ...m.observed, m.collected.length, ...m.collected, m.givers) +
+    String.fromCharCode(m.observed.length, ...m.observed, m.pages.length, ...m.pages) +
     String.fromCharCode(m.got.length, ...m.got)
   );
 }
@@ -136,9 +134,8 @@ export function decode(text: string, shape: Shape): Decoded {
     const marks = list(operations);
     const replies: number[][] = [];
     for (let i = 0; i < operations; i++) replies.push(list(next()));
-    const [accepted, watched, observed, collected] = [list(next()), list(next()), list(next()), list(next())];
-    const givers = next();
-    members.push({ acceptor, marks, replies, accepted, watched, observed, collected, givers, got: list(next()) });
+    const [accepted, watched, observed, pages] = [list(next()), list(next()), list(next()), list(next())];
+    members.push({ acceptor, marks, replies, accepted, watched, observed, pages, got: list(next()) });
     blocks.push(text.slice(from, at));
   }
   return { state: { called, answers, aims, cores, caches, chosen, sent, members }, head, blocks };
