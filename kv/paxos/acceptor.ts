@@ -13,7 +13,23 @@
 import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import { hasLife, NOTHING_HELD } from './change.ts';
 import { PlainEntries, type Entries } from './entries.ts';
-import type { Accept, Ballot, Bind, Cell, Chosen, Config, Entry, Forget, Key, Member, Observation, Prepare, Read, RegisterReply, RegisterRequest } from './messages.ts';
+import type {
+  Accept,
+  Ballot,
+  Bind,
+  Cell,
+  Chosen,
+  Config,
+  Entry,
+  Forget,
+  Key,
+  Member,
+  Observation,
+  Prepare,
+  Read,
+  RegisterReply,
+  RegisterRequest,
+} from './messages.ts';
 
 export interface Acceptor {
   readonly me: Member;
@@ -256,8 +272,9 @@ function watch(key: Key, before: Cell | null, cell: Cell, effects: AcceptorEffec
 function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: AcceptorEffect[]): void {
   const { place: from, epoch, clock } = acceptor;
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen } = entry;
+  // A fast cell that was inherited must not count as taken before the state transfer is over either (see `onPrepare`).
   const message: RegisterReply =
-    fast && sameBallot(acceptedAt, m.ballot)
+    fast && sameBallot(acceptedAt, m.ballot) && acceptor.isComplete
       ? { kind: 'taken', from, epoch, ballot: m.ballot, clock }
       : {
           kind: 'promise',

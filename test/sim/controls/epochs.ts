@@ -121,7 +121,10 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'fast-during-transfer',
     rule: 'a member takes no fast cell during its state transfer',
-    replacements: one('acceptor', 'acceptor.isComplete ? m.fast : null', 'm.fast'),
+    replacements: [
+      ...one('acceptor', 'acceptor.isComplete ? m.fast : null', 'm.fast'),
+      ...one('acceptor', ' && acceptor.isComplete', ''),
+    ],
   },
   {
     name: 'purges-during-transfer',
