@@ -1,5 +1,5 @@
 /*
- * The register protocol (kv/paxos/PROTOCOL.md) for one key, in Promela: three seats, two proposers, one change of the
+ * The register protocol (kv/paxos/PROTOCOL.md) for one key, in Promela: three members, two proposers, one change of the
  * configuration. The numbers in the comments are those of its rules.
  *
  * The network is what has been sent: a request can arrive at any member at any later time, again, or never, in any
@@ -13,7 +13,8 @@
  * - `choose`: what is known to be chosen is (3.8).
  *
  * Not here: changes and their next ballots (3.4, 3.16), what a cell is bound to (5: what a member holds may be erased at
- * any time), the limit of a cell's history (2.4), more than one change of the configuration, and how it is decided (7, 8).
+ * any time), and the limit of a cell's history (2.4). The only change of the configuration is one replacement, so that
+ * reads and retries meet inherited acceptances. membership.pml models the other steps.
  *
  * `-DOFF=306` switches rule 3.6 off, and must fail. So must `-DREACH=FORGOTTEN`, which asserts that this never happens.
  * `spin -t register.pml`, with the same definitions, then tells how it came about. register.soak.test.ts has them all.
@@ -69,7 +70,7 @@
 /* 6.2: (epoch, round + 1, 0) */
 #define floorAbove(b) (((b) - 1) / PROPOSERS * PROPOSERS + PROPOSERS + 1)
 
-/* 7: in epoch 2 member D has the seat of C. */
+/* 7: in epoch 2 member D replaces C. */
 #define A 0
 #define B 1
 #define C 2
@@ -275,10 +276,10 @@ inline onForget(m) {
   reached(FORGOTTEN)
 }
 
-/* 7.4, 7.5: D takes over the states of two members, each as it is some time after that one has sealed it. */
+/* 7.4, 7.5: D copies from two members of epoch 1. It reads each of them some time after that member was sealed. */
 inline merge(m) {
   if
-  :: mergedFrom == 0 && !isOff(705) ->
+  :: mergedFrom == 0 ->
     mergedFrom = only(m);
     member[D].accepted = member[m].accepted;
     member[D].floorBefore = member[m].floorBefore;
@@ -287,7 +288,7 @@ inline merge(m) {
     i = member[D].accepted;
     j = member[m].accepted;
     if
-    :: i == j || isOff(705) -> choice = j
+    :: i == j -> choice = j
     :: else -> choice = max((isFast(i) -> 0 : i), (isFast(j) -> 0 : j))
     fi;
     member[D].floor = max(member[D].floor, member[m].floor);

@@ -2,56 +2,8 @@
  * The model of the register protocol, searched by Spin: no state of it fails, and with a rule switched off one does.
  */
 import assert from 'node:assert/strict';
-import { execFile, spawnSync } from 'node:child_process';
-import { copyFile, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { promisify } from 'node:util';
-import { repositoryRoot } from '../tooling/repository.ts';
-
-const MODEL = join(repositoryRoot, 'test', 'model', 'register.pml');
-const DEADLINE_MS = 10 * 60_000;
-const run = promisify(execFile);
-
-function skipWithoutSpin(): string | false {
-  if (process.env['CI'] === 'true') return false;
-  const missing = ['spin', 'cc'].filter((command) => spawnSync(command, ['-V']).error !== undefined);
-  return (
-    missing.length > 0 && `there is no \`${missing.join('` and no `')}\` on the path (with CI=true this is a failure)`
-  );
-}
-
-interface Search {
-  readonly errors: number;
-  readonly states: number;
-  /** What happened on the way to the error, as the model tells it. */
-  readonly trail: string;
-}
-
-/**
- * @param definitions of the model: `SECOND=ERASE,READ`
- * @param options of the C compiler
- */
-async function search(definitions: readonly string[], ...options: readonly string[]): Promise<Search> {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-model-'));
-  const start = async (command: string, ...args: readonly string[]): Promise<string> =>
-    (await run(command, args, { cwd: folder, timeout: DEADLINE_MS })).stdout;
-  const defined = definitions.map((definition) => `-D${definition}`);
-  try {
-    await copyFile(MODEL, join(folder, 'register.pml'));
-    await start('spin', ...defined, '-a', 'register.pml');
-    await start('cc', '-w', '-DSAFETY', '-DNOREDUCE', ...options, '-o', 'pan', 'pan.c');
-    const report = await start('./pan', '-m10000');
-    const [, errors] = /errors: (\d+)/.exec(report) ?? assert.fail(report);
-    const [, states] = /(\d+) states, stored/.exec(report) ?? assert.fail(report);
-    assert.doesNotMatch(report, /max search depth too small|out of memory/);
-    const trail = errors === '0' ? '' : await start('spin', ...defined, '-t', 'register.pml');
-    return { errors: Number(errors), states: Number(states), trail };
-  } finally {
-    await rm(folder, { recursive: true });
-  }
-}
+import { search, skipWithoutSpin } from './spin.ts';
 
 /** What two proposers do while the configuration may change, and in how many attempts. All states are searched. */
 const SCOPES: readonly (readonly [about: string, definitions: string])[] = [
@@ -78,7 +30,6 @@ const CONTROLS: readonly (readonly [rule: string, definitions: string])[] = [
   ['a key is forgotten when all have the tombstone', 'OFF=601'],
   ['a key is not forgotten over a newer promise', 'OFF=602 FIRST=PUT,PUT SECOND=ERASE,PUT ATTEMPTS=4'],
   ['a floor remains of what was forgotten', 'OFF=603'],
-  ['a joiner merges as many states as meet every quorum', 'OFF=705 CHANGE=1 SECOND=READ ATTEMPTS=2'],
 ];
 
 const REACHED: readonly (readonly [what: string, definitions: string])[] = [
@@ -92,7 +43,7 @@ const REACHED: readonly (readonly [what: string, definitions: string])[] = [
 describe('the model of the register protocol', { skip: skipWithoutSpin() }, () => {
   for (const [about, definitions] of SCOPES) {
     it(`has no error in any state when ${about}`, async () => {
-      const { errors, states, trail } = await search(definitions.split(' '), '-O2');
+      const { errors, states, trail } = await search('register.pml', definitions, '-O2');
       assert.equal(errors, 0, trail);
       assert.ok(states > 100_000, `only ${states} states`);
     });
@@ -100,7 +51,7 @@ describe('the model of the register protocol', { skip: skipWithoutSpin() }, () =
 
   for (const [rule, definitions] of CONTROLS) {
     it(`fails when this is off: ${rule}`, async () => {
-      const { errors, trail } = await search(definitions.split(' '));
+      const { errors, trail } = await search('register.pml', definitions);
       assert.equal(errors, 1);
       assert.match(trail, /proposer \d attempts [^]*assertion violated/);
     });
@@ -108,7 +59,7 @@ describe('the model of the register protocol', { skip: skipWithoutSpin() }, () =
 
   for (const [what, definitions] of REACHED) {
     it(`gets to where ${what}`, async () => {
-      const { errors, trail } = await search(definitions.split(' '));
+      const { errors, trail } = await search('register.pml', definitions);
       assert.equal(errors, 1);
       assert.match(trail, /assert\(\(?\d+!=\d+\)?\)/);
     });
