@@ -1,38 +1,20 @@
 /**
  * A bucket on this node: a supervisor with the children `<bucket>.Acceptor`, `.Proposer` and `.Learner`. It must run on
  * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
- * all nodes. A durable bucket keeps them on disk until `Bucket.destroy`.
+ * all nodes. A durable bucket keeps them until `Bucket.destroy`.
  */
-import {
-  assertFlags,
-  assertKnown,
-  describeCopies,
-  describeValue,
-  nameAtom,
-  presentEnv,
-  runProcess,
-  withScheduler,
-} from '../../runtime/internal.ts';
-import {
-  BadArgumentError,
-  isAtom,
-  QuorateError,
-  type Atom,
-  type Env,
-  type Pid,
-  type Self,
-} from '../../runtime/index.ts';
+import { BadArgumentError, isAtom, QuorateError, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
+import { assertFlags, assertKnown, describeCopies, describeValue, nameAtom, presentEnv, withScheduler } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName } from '../membership/view.ts';
-import { destroyKept } from './acceptor/take-boot.ts';
-import { storageOfNode } from './attach.ts';
+import { request, type RequestOptions } from '../membership/ask.ts';
+import { acceptorName } from '../server/bucket-names.ts';
+import { markInternal } from '../server/processes.ts';
+import { createBucketContext, type BucketContext, type SweepTimes } from './context.ts';
+import { readiness } from './readiness.ts';
 import { hashOf } from './redis/client.ts';
 import { RedisMembers } from './redis/members.ts';
 import { RedisStorage } from './redis/storage.ts';
-import { readiness } from './readiness.ts';
-import type { SweepTimes } from './table.ts';
 import { foreignTree, memberTree } from './tree.ts';
-import { createBucketContext, type BucketContext, type BucketStorage } from './context.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -43,9 +25,8 @@ export interface BucketOptions {
    */
   readonly name?: string | null;
   /**
-   * An ephemeral bucket is kept only in memory, and loses its keys when it has stopped on all nodes. Any other bucket
-   * is kept on disk, below `dataDir`. Default: false, unless the node's `storage` is `'memory'`. Use the same value on
-   * all nodes.
+   * An ephemeral bucket loses its keys when it has stopped on all nodes. Any other bucket keeps them until
+   * `Bucket.destroy`. Default: false, unless the node's `storage` is `'memory'`. Use the same value on all nodes.
    */
   readonly ephemeral?: boolean;
   /** Keeps the bucket on Redis or Valkey servers instead of the nodes: `redis([...])`. */
@@ -65,24 +46,19 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
   static readonly module: string = import.meta.url;
   static readonly exported: string = 'BucketSupervisor';
 
-  override async init(given: CheckedBucketOptions, self: Self): Promise<SupervisorInit> {
+  override init(given: CheckedBucketOptions, self: Self): SupervisorInit {
+    markInternal(self);
     const options = checkBucketOptions(given);
     const { bucket, env = presentEnv() } = options;
-    const storage = options.storage ?? (await localStorageOf(self, options));
-    const { sweepTimes, more = () => [] } = options;
+    const { storage, ephemeral = null, sweepTimes, more = () => [] } = options;
     if (storage instanceof RedisStorage)
       return foreignTree(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
-    const shared = createBucketContext({ bucket, storage, sweepTimes }, env);
+    const shared = createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env);
     return memberTree(shared, more(shared));
   }
 }
 
 export { BucketSupervisor };
-
-async function localStorageOf(self: Self, { bucket, ephemeral }: CheckedBucketOptions): Promise<BucketStorage> {
-  if (ephemeral === undefined) return storageOfNode(self, bucket);
-  return ephemeral ? 'memory' : 'disk';
-}
 
 /** @throws `badarg` */
 export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions {
@@ -105,20 +81,20 @@ function checkStorage(bucket: string, options: BucketOptions): void {
   if (!((storage as unknown) instanceof RedisStorage))
     throw new BadArgumentError(
       `bucket ${bucket}: storage must be redis([...]), not ${describeValue(storage)}; ` +
-        `use the option ephemeral to choose between memory and disk${describeCopies()}`,
+        `the node's storage option chooses between memory and disk${describeCopies()}`,
     );
   if (ephemeral === true) throw new BadArgumentError(`bucket ${bucket}: a bucket in Redis cannot be ephemeral`);
 }
 
-function registeredAs(options: CheckedBucketOptions): { readonly name?: string } {
-  if (options.name === null) return {};
-  return { name: options.name ?? options.bucket };
+/** The tables are on the system thread, so the bucket runs there. Redis clients cannot leave the caller's thread. */
+function startOptions({ bucket, name = bucket, storage, env }: CheckedBucketOptions): { name?: string; thread?: Placement } {
+  return { ...(name === null ? {} : { name }), ...(storage === undefined && env === undefined ? { thread: 'system' } : {}) };
 }
 
 export const Bucket: {
   /**
-   * Starts a bucket, linked to the calling process. Rejects with `badarg` or a StartError (`already_started`;
-   * `start_failed` when no cluster runs on this node).
+   * Starts a bucket on the node's system thread, linked to the calling process. It answers once it runs on a quorum of
+   * the voters. Rejects with `badarg` or a StartError (`already_started`).
    *
    * ```ts
    * await Bucket.startLink({ bucket: 'Sessions' });
@@ -127,9 +103,7 @@ export const Bucket: {
    */
   startLink(options: BucketOptions, caller?: CallerOptions): Promise<Pid>;
   /**
-   * The bucket as a child of a supervisor. What has to outlive deploys is better among the `buckets` of `startQuorate`:
-   * a node hands over only what still runs, and in memory the others pause to merge when it is stopped by itself. Its
-   * stop takes as long as another member is taking its values over.
+   * The bucket as a child of a supervisor. It may come before `Cluster.childSpec`.
    *
    * ```ts
    * await Supervisor.startLink({ children: [Bucket.childSpec({ bucket: 'Sessions' })] });
@@ -137,35 +111,33 @@ export const Bucket: {
    */
   childSpec(options: BucketOptions): ChildSpec;
   /**
-   * Deletes what this node keeps of a bucket on disk. Its keys are gone when that was done on all nodes.
-   * Rejects with `bucket_runs` while the bucket runs here, and with `no_cluster`. A bucket in Redis is deleted there.
-   * With `state_unusable` either nothing is deleted, as the boot record cannot be saved (that takes some kilobytes of
-   * room), or files are left of values that are given up: it says which. A failed save may count all the same, if the
-   * node is killed before that disk works again: until then the bucket does not start. Await it before the bucket is
-   * started again: a start meanwhile may come first, or wait for it, and give up after ten seconds. A stop of the node
-   * breaks it off.
+   * Deletes the keys of a bucket on all members. Stop the bucket on all nodes first, and call this on one of them. It
+   * needs a quorum. A member that is down deletes its copy when it returns.
+   *
+   * Rejects with `bucket_runs`, `no_cluster`, `timeout`, `aborted` and `stopped`. After the last three the keys may still
+   * be deleted later, so repeat the call until it succeeds before you use the name again.
    *
    * ```ts
    * await Bucket.destroy('Sessions');
    * ```
    */
-  destroy(bucket: string): Promise<void>;
+  destroy(bucket: string, options?: RequestOptions): Promise<void>;
 } = {
   async startLink(given, caller = {}) {
     const options = checkBucketOptions(given);
-    return BucketSupervisor.startLink(options, { ...registeredAs(options), ...caller });
+    return BucketSupervisor.startLink(options, { ...startOptions(options), ...caller });
   },
   childSpec(given) {
     const options = checkBucketOptions(given);
-    return BucketSupervisor.childSpec(options, { ...registeredAs(options), id: options.bucket });
+    return BucketSupervisor.childSpec(options, { ...startOptions(options), id: options.bucket });
   },
-  async destroy(given) {
+  async destroy(given, options) {
     const { bucket } = checkBucketOptions({ bucket: given });
     if ((await withScheduler(async (at) => readiness(at, bucket)))?.isForeign === true)
       throw new QuorateError(
         'bucket_runs',
         `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,
       );
-    await withScheduler((at) => runProcess(at, (self) => destroyKept(self, bucket)));
+    await request('Bucket.destroy', { kind: 'destroyBucket', bucket }, options);
   },
 };

@@ -4,24 +4,12 @@
  * been applied are then `unknown`, and the others `ended`. The proposer enforces deadlines. If its thread is
  * unresponsive, the client times the operation out after a grace period.
  */
-import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
-import { acceptorName, learnerName, proposerName, standInName } from '../membership/view.ts';
+import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
-import {
-  ABSENT,
-  cancelTerm,
-  ENDED,
-  LOST,
-  isOutcomesTerm,
-  pushRun,
-  readOutcomes,
-  runTerm,
-  type OperationRequest,
-  type Settle,
-  type Settled,
-} from './requests.ts';
+import { acceptorName, learnerName, proposerName, standInName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
+import { ABSENT, cancelTerm, ENDED, isOutcomesTerm, LOST, pushRun, readOutcomes, runTerm, type OperationRequest, type Settle, type Settled } from './requests.ts';
 
 /** How much longer than its deadline an operation waits for the thread of the proposer. */
 const GRACE_MS = 1000;

@@ -3,23 +3,23 @@ import type { Self, TimerHandle } from '../../runtime/index.ts';
 import { messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
-import { acceptorName, proposerName } from '../membership/view.ts';
 import { decodeKey } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import { joined } from '../paxos/entries.ts';
-import type { Ballot, Cell, Config, Entry, Member, Key, NodeName } from '../paxos/messages.ts';
+import type { Ballot, Cell, Config, Entry, Key, Member, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameMember } from '../paxos/quorum.ts';
+import { acceptorName, proposerName } from '../server/bucket-names.ts';
+import { tellTrouble } from '../server/cast.ts';
+import { shardAt, SHARDS } from '../storage/keys/shards.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
+import type { Names } from './context.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
+import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
+import { lookInTurn } from './looks.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { readiness, tryCall } from './readiness.ts';
 import type { Selector } from './selector.ts';
-import type { Names } from './context.ts';
-import { SHARDS, shardAt } from '../storage/keys/snapshot.ts';
-import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
-import { lookInTurn } from './looks.ts';
-import { tellTrouble } from '../server/cast.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
@@ -239,8 +239,8 @@ async function askMembers(
 ): Promise<Asked | null> {
   const proposer = nameAtom(proposerName(bucket));
   const view = await tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
-  const config = view?.configs.at(-1);
-  if (!view || config === undefined) return null;
+  const config = view?.config;
+  if (!view || config == null) return null;
   let idleCount = 0;
   const askMember = async (member: Member): Promise<Said> => {
     const { name } = member;

@@ -2,17 +2,16 @@
  * The state that the processes of a bucket share. They run on one thread and call each other directly. Each process
  * registers its part when it starts, and the part is null again after the process has exited.
  */
-import type { Env } from '../../runtime/index.ts';
+import type { Env, Pid } from '../../runtime/index.ts';
 import type { BucketView } from '../membership/view.ts';
-import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Cell, Key, MemberId, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import type { Operation } from '../paxos/operation.ts';
 import type { Proposer } from '../paxos/proposer-state.ts';
-import { createTable, SWEEP_TIMES, type SweepTimes, type Table } from './table.ts';
+import type { StoredAcceptor } from '../storage/table.ts';
 import type { Selector } from './selector.ts';
 
 export interface LocalAcceptor {
-  readonly core: Acceptor;
+  readonly core: StoredAcceptor;
   readonly upkeep: LocalUpkeep;
   /** A request of the proposer on this thread; the reply, if it has one. */
   local(message: RegisterRequest): RegisterReply | null;
@@ -48,7 +47,7 @@ export interface LocalLearner {
   offered(message: RegisterRequest): void;
   learned(key: Key, cell: Cell): void;
   forgotten(key: Key): void;
-  gap(why: 'restarted' | 'merged'): void;
+  gap(why: 'restarted'): void;
 }
 
 export interface Names {
@@ -107,21 +106,26 @@ interface Parts {
   locks: LockDesk | null;
 }
 
+/** How soon the sweep acts on an entry that does not change. */
+export interface SweepTimes {
+  readonly collectAfterMs: number;
+  readonly settleAfterMs: number;
+}
+
+export const SWEEP_TIMES: SweepTimes = { collectAfterMs: 4000, settleAfterMs: 30_000 };
+
 interface ContextOptions {
   readonly bucket: string;
   readonly sweepTimes?: SweepTimes | undefined;
-  readonly storage: BucketStorage;
+  /** What the cluster service is told about this run of the bucket. */
+  readonly run: { readonly supervisor: Pid; ephemeral: boolean | null };
 }
-
-/** What survives: with `memory` the end of some of the members, with `disk` that of all. */
-export type BucketStorage = 'memory' | 'disk';
 
 export interface BucketContext extends Readonly<Parts>, ContextOptions {
   readonly sweepTimes: SweepTimes;
   /** Null: its members are nodes, this one among them. */
   readonly foreign: ForeignMembers | null;
   readonly env: Env;
-  readonly table: Table;
 }
 
 /** The members of the context that a component reads. */
@@ -134,7 +138,7 @@ export function createBucketContext(
 ): BucketContext {
   const parts: Parts = { acceptor: null, proposer: null, learner: null, locks: null };
   const { sweepTimes = SWEEP_TIMES } = options;
-  return { ...options, ...parts, sweepTimes, foreign, env, table: createTable() };
+  return { ...options, ...parts, sweepTimes, foreign, env };
 }
 
 /** Registers a part until `signal`, the signal of its process, aborts. Nothing else modifies a context. */

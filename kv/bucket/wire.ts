@@ -6,51 +6,22 @@
  *   { Version, reply, Ticket, Place, Epoch, Clock, Bytes }             Bytes: code, round, ...
  *
  * The ticket is a random number that the proposer gives to this member alone: only who has it can answer for the
- * member, whatever others send. The seal says whom the sender means: a member of another cluster, another boot or
+ * member, whatever others send. The seal says whom the sender means: a member of another cluster, another directory or
  * another bucket that has the same name refuses the batch. All ballots that a batch asks about are (Epoch, round,
  * Proposer), so only the round is repeated; a reply goes to the pid that asked, whose proposer number is its own. The
  * parts and their strictness are in fields.ts.
  */
-import { nameAtom, textOf, type TermWriter } from '../../runtime/internal.ts';
-import {
-  isPid,
-  isTuple,
-  tuple,
-  WireError,
-  type Atom,
-  type Env,
-  type Pid,
-  type RemoteName,
-} from '../../runtime/index.ts';
+import { isPid, isTuple, tuple, type Atom, type Env, type Pid, type RemoteName } from '../../runtime/index.ts';
+import { nameAtom, type TermWriter } from '../../runtime/internal.ts';
+import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messages.ts';
 import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../paxos/hash.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
-import { PROTOCOL_VERSION } from '../cluster/messages/system-messages.ts';
-import { isCount, readConfig } from './config-terms.ts';
+import { isCount } from '../server/shape.ts';
 import { readHolding, writeHolding } from '../storage/entry-fields.ts';
-import {
-  FieldReader,
-  malformed,
-  readBallot,
-  readCell,
-  readCount,
-  readFlag,
-  readLifetime,
-  readList,
-  readObservation,
-  readText,
-  roundMaxOf,
-  writeBallot,
-  writeCell,
-  writeCount,
-  writeFlag,
-  writeLifetime,
-  writeList,
-  writeObservation,
-  writeText,
-} from '../storage/fields.ts';
+import { FieldReader, malformed, readBallot, readCell, readCount, readFlag, readLifetime, readList, readObservation, readText, roundMaxOf, writeBallot, writeCell, writeCount, writeFlag, writeLifetime, writeList, writeObservation, writeText } from '../storage/fields.ts';
 import { assertCell } from '../storage/storable.ts';
 
 /** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */
@@ -82,9 +53,9 @@ const OLD_EPOCH = 6;
 const BEHIND = 7;
 const INACTIVE = 8;
 
-/** One small number for the very incarnation that requests are meant for. */
-export function sealOf(cluster: string, bucket: string, { name, id, boot }: Member): number {
-  return hashText([cluster, bucket, name, id, boot].join('\n')) >>> 1;
+/** One small number for the member that requests are meant for. */
+export function sealOf(cluster: string, bucket: string, { name, id }: Member): number {
+  return hashText([cluster, bucket, name, id].join('\n')) >>> 1;
 }
 
 /** Who is asked: the very incarnation, and what only it is told. */
@@ -364,13 +335,4 @@ function readNewCell(reader: FieldReader, b: Ballot, isBound: boolean): Cell {
   const value = readText(reader);
   const bind = isBound ? withLife(readLifetime(reader), b) : null;
   return { live: true, once: true, value, created: b, bind, history: NO_HISTORY, historyCut: ZERO };
-}
-
-/** Throws `bad_frame` when a message is of another version of the protocol. */
-export function assertVersion(version: unknown): void {
-  if (version === PROTOCOL_VERSION) return;
-  throw new WireError(
-    `a node speaks version ${textOf(version)} of the register protocol, this node version ${PROTOCOL_VERSION}`,
-    0,
-  );
 }

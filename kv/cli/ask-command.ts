@@ -1,13 +1,12 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
 import { realEnv } from '../../runtime/index.ts';
-import { counted } from '../server/list-names.ts';
-import type { Request } from '../cluster/state.ts';
 import type { ClusterStatus } from '../membership/status.ts';
+import { counted } from '../server/list-names.ts';
 import { atAnyMember, demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
-import { EXIT_CODES } from './exit-codes.ts';
 import type { AskCommand, ReplaceCommand } from './commands.ts';
-import { describeStatus } from './status-text.ts';
+import { EXIT_CODES } from './exit-codes.ts';
 import { printJson, printLines, tell } from './print.ts';
+import { describeStatus } from './status-text.ts';
 
 const FORCE_MS = 10_000;
 const LOOK_MS = 2000;

@@ -2,30 +2,21 @@
  * How commands reach a running cluster: a node of their own, hidden and without a seat, connects with the cookie of the
  * data directory to the first node that answers.
  */
-import { createEpmd, hostOf, isHeldUp, nameAtom, runProcess, tcpTransport, tuple2 } from '../../runtime/internal.ts';
-import {
-  hasCode,
-  LocalNode,
-  QuorateError,
-  realEnv,
-  type Atom,
-  type ResolveNode,
-  type TupleOf,
-} from '../../runtime/index.ts';
 import { hostname } from 'node:os';
+import { hasCode, LocalNode, QuorateError, realEnv, type Atom, type ResolveNode, type TupleOf } from '../../runtime/index.ts';
+import { createEpmd, hostOf, isHeldUp, nameAtom, runProcess, tcpTransport, tuple2 } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
-import { list } from '../server/list-names.ts';
-import { randomId } from '../server/random-id.ts';
-import type { Request } from '../cluster/state.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
 import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
+import { list } from '../server/list-names.ts';
+import { randomId } from '../server/random-id.ts';
+import type { AskedNode } from './commands.ts';
 import { givenCookie, keptCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
-import { nodesIn, dataDirectory } from './local-state.ts';
+import { dataDirectory, nodesIn } from './local-state.ts';
 import { tell } from './print.ts';
-import type { AskedNode } from './commands.ts';
 
 const HOST = '127.0.0.1';
 const STATUS_MS = 5000;

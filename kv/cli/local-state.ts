@@ -6,10 +6,9 @@ import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/index.ts';
-import { assertDataDir } from '../membership/options.ts';
-import { ownerOf, remedyOf } from '../cluster/record/record-file.ts';
-import { userDataDirectory } from '../storage/default-directory.ts';
 import { makeFolder } from '../../runtime/internal.ts';
+import { assertDataDir } from '../membership/options.ts';
+import { userDataDirectory } from '../storage/default-directory.ts';
 import { CommandError } from './exit-codes.ts';
 
 /** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */

@@ -2,12 +2,12 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
-import { hasValues, ownerOf, removeRecord, resetCommandFor } from '../cluster/record/record-file.ts';
 import { readVariable } from '../node/settings.ts';
-import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { foldersIn, nodeFolder, dataDirectory } from './local-state.ts';
-import { printLines } from './print.ts';
+import { removeRecord } from '../schedule/register.ts';
 import type { ResetCommand } from './commands.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import { dataDirectory, foldersIn, nodeFolder } from './local-state.ts';
+import { printLines } from './print.ts';
 
 export async function runResetCommand(command: ResetCommand): Promise<number> {
   // who has set the variable means that node, and not those in the user's folder

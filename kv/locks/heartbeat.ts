@@ -5,14 +5,14 @@
  */
 import type { Atom, Pid, Self, TimerHandle } from '../../runtime/index.ts';
 import { nameAtom, pidThread, tuple2 } from '../../runtime/internal.ts';
-import { beatTerm, movedTerm, vouches, type Beaten, type Moved } from '../bucket/beats.ts';
+import { beatTerm, type Beaten } from '../bucket/beats.ts';
 import type { Needs } from '../bucket/context.ts';
-import { hasMember, stepRefusal } from '../membership/config.ts';
-import { acceptorName, type BucketView } from '../membership/view.ts';
 import { createTicket, sealOf, type FarMember } from '../bucket/wire.ts';
-import type { Ballot, Config, Member } from '../paxos/messages.ts';
+import type { BucketView } from '../membership/view.ts';
 import { sameBallot } from '../paxos/ballot.ts';
+import type { Ballot, Config, Member } from '../paxos/messages.ts';
 import { sameMember } from '../paxos/quorum.ts';
+import { acceptorName } from '../server/bucket-names.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { ALL, holdTerm, LOCK_SERVER } from './messages.ts';
 import { Pulse, type Beating } from './pulse.ts';
@@ -34,7 +34,7 @@ export interface Beaters {
   onOverdue(): number;
 }
 
-interface Member extends FarMember {
+interface Voter extends FarMember {
   readonly incarnation: Member;
   isPresent: boolean;
   /** How many observations it has told, and the last of them. */
@@ -60,7 +60,7 @@ export class Heartbeat {
   readonly #times: LockTimes;
   readonly #beaters: Beaters;
   readonly #pulse: Pulse = new Pulse();
-  #members: (Member | null)[] = [];
+  #members: (Voter | null)[] = [];
   #view: BucketView | null = null;
   #beat: TimerHandle | null = null;
   #fence: TimerHandle | null = null;
@@ -136,38 +136,21 @@ export class Heartbeat {
 
   onView(view: BucketView): void {
     this.#view = view;
-    const config = view.configs.at(-1);
-    if (config === undefined) return;
+    const { config } = view;
+    if (config === null) return;
     const known = this.#pulse.config;
     if (config.cluster === known?.cluster ? config.epoch > known.epoch : config.epoch !== known?.epoch) {
-      this.#noteAnew(view.configs);
       this.#move(config);
+      if (known !== null && config.resetEpoch > known.epoch) this.#onReset(config.resetEpoch);
     }
     for (const member of this.#members) if (member !== null) member.isPresent = this.#isPresent(member.incarnation);
   }
 
-  onMoved({ proof, config }: Moved): void {
-    if (this.#members.some((member) => member?.ticket === proof)) this.#learn(config);
-  }
-
-  /** The view has it only when the boot record is saved, and holders cannot wait for a disk (10.8). */
-  #learn(config: Config): void {
-    const known = this.#pulse.config;
-    if (known === null || config.epoch !== known.epoch + 1 || stepRefusal(known, config) !== null) return;
-    this.#noteAnew([config]);
-    this.#move(config);
-    castTo(this.#self, CLUSTER, { kind: 'learned', bucket: this.#shared.bucket, config });
-  }
-
-  /** Nor for the disks of the members that stay: they are told, and asked at once. */
   #move(config: Config): void {
-    const staying = this.#pulse.config?.members.filter((one) => hasMember(config, one) && this.#isPresent(one)) ?? [];
     this.#pulse.setConfig(config, this.#doubted, this.now());
     this.#members = config.members.map((one) => (one.name === this.#self.node ? null : this.#memberOf(config, one)));
     if (this.#beat === null) return;
     this.#arm(this.#shortestLeftMs()); // its own member counts as now no more
-    for (const { to, seal } of staying.map((one) => this.#memberOf(config, one)))
-      this.#self.send(to, movedTerm({ proof: seal, config }));
     this.#beat.cancel();
     this.#beat = this.#shared.env.setTimer(0, this.#onTime, true);
   }
@@ -176,15 +159,8 @@ export class Heartbeat {
     return this.#view?.present.some((one) => sameMember(one, member)) === true;
   }
 
-  /** One that began anew may be among those that this node has missed. */
-  #noteAnew(configs: readonly Config[]): void {
-    const known = this.#pulse.config?.epoch ?? Infinity;
-    const anew = configs.findLast(
-      ({ epoch, fresh, forced }, i) =>
-        epoch > known && (fresh === true || forced === true || (i === 0 && epoch > known + 1)),
-    );
-    if (anew === undefined) return;
-    this.#firstEpoch = anew.epoch;
+  #onReset(epoch: number): void {
+    this.#firstEpoch = epoch;
     this.#arm(this.#beaters.onOverdue());
   }
 
@@ -193,7 +169,7 @@ export class Heartbeat {
     const present = this.#members.filter((member) => member?.isPresent === true);
     const ways = this.#self.nodes().includes(node.name)
       ? [node]
-      : present.map((member) => nameAtom((member as Member).incarnation.name));
+      : present.map((member) => nameAtom((member as Voter).incarnation.name));
     for (const to of ways) this.#self.send(tuple2(LOCK_SERVER, to), term);
   }
 
@@ -247,7 +223,7 @@ export class Heartbeat {
   }
 
   /** `lives` begin with the last one that it has told, unless it has forgotten those. False: nothing has changed. */
-  #takeNews(member: Member, lives: readonly Ballot[]): boolean {
+  #takeNews(member: Voter, lives: readonly Ballot[]): boolean {
     const { last } = member;
     if (last !== null && (lives[0] === undefined || !sameBallot(lives[0], last))) {
       Object.assign(member, { known: 0, last: null });
@@ -297,9 +273,8 @@ export class Heartbeat {
     this.#beat = this.#shared.env.setTimer(this.#times.beatMs, this.#onTime, true);
     const own = this.#view?.me ?? null;
     const acceptor = this.#shared.acceptor?.core ?? null;
-    if (acceptor !== null && acceptor.config !== null) this.#learn(acceptor.config);
     const config = this.#pulse.config;
-    const isVouching = acceptor !== null && vouches(acceptor) && acceptor.epoch === config?.epoch;
+    const isVouching = acceptor !== null && acceptor.active && acceptor.epoch === config?.epoch;
     this.#pulse.setOwnPlace(isVouching && own !== null ? acceptor.place : -1, this.now());
     if (config === null) return;
     const number = this.#pulse.beat(this.now());
@@ -307,7 +282,7 @@ export class Heartbeat {
     this.#look();
   }
 
-  #send({ to, seal, ticket, known }: Member, epoch: number, number: number): void {
+  #send({ to, seal, ticket, known }: Voter, epoch: number, number: number): void {
     this.#self.send(to, beatTerm({ from: this.#self.pid, seal, ticket, epoch, number, known: Math.max(0, known - 1) }));
   }
 
@@ -333,7 +308,7 @@ export class Heartbeat {
     }
   }
 
-  #memberOf({ cluster }: Config, incarnation: Member): Member {
+  #memberOf({ cluster }: Config, incarnation: Member): Voter {
     const { bucket, env } = this.#shared;
     const to = tuple2(nameAtom(acceptorName(bucket)), nameAtom(incarnation.name));
     const seal = sealOf(cluster, bucket, incarnation);

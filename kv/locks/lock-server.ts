@@ -4,14 +4,12 @@
  * stops the holders here when no quorum has heard it for too long.
  */
 import { isDown, type Pid, type Ref, type Self } from '../../runtime/index.ts';
-import { CallError, callServer, Next, replyTo } from '../../supervisors/index.ts';
-import type { Call, CallResult, CastResult, ChildSpec, From, InitResult } from '../../supervisors/index.ts';
+import { CallError, callServer, Next, replyTo, type Call, type CallResult, type CastResult, type ChildSpec, type From, type InitResult } from '../../supervisors/index.ts';
 import { Attachment } from '../bucket/attach.ts';
-import { isMovedTerm, readBeaten, readMoved } from '../bucket/beats.ts';
-import { takeOrDrop } from '../server/cast.ts';
+import { readBeaten } from '../bucket/beats.ts';
 import { takePart, type BucketContext } from '../bucket/context.ts';
-import { isViewCast } from '../cluster/messages/call-shapes.ts';
-import type { ViewCast } from '../membership/view.ts';
+import { isViewCast, type ViewCast } from '../membership/view.ts';
+import { takeOrDrop } from '../server/cast.ts';
 import { isFlag, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { Holds } from './holds.ts';
@@ -47,8 +45,8 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
     this.#bucket = shared.bucket;
     self.trapExit(true);
     this.#holds = new Holds(shared, self, times);
-    this.#attachment = new Attachment(self, shared.bucket);
-    this.#holds.heartbeat.onView(await this.#attachment.attach());
+    this.#attachment = new Attachment(self, shared, (view) => this.#holds.heartbeat.onView(view));
+    await this.#attachment.attach();
     takePart(shared, 'locks', this.#holds, self.signal);
     self.signal.addEventListener('abort', () => this.#holds.close());
     return Next.ok(null);
@@ -62,7 +60,7 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
   protected override onCast(message: LockCast | ViewCast): CastResult<null> {
     switch (message.kind) {
       case 'view':
-        this.#holds.heartbeat.onView(message.view);
+        this.#attachment.onView(message.view);
         break;
       case 'acquire':
         this.#watch(message.pid);
@@ -83,9 +81,8 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
     return Next.noreply(null);
   }
 
-  override handleInfo(message: unknown): CastResult<null> | Promise<CastResult<null>> {
-    if (this.#attachment.isOurs(message)) return this.#attachAgain();
-    takeOrDrop(this.self, this.#bucket, () => this.#take(message));
+  override handleInfo(message: unknown): CastResult<null> {
+    if (!this.#attachment.onMessage(message)) takeOrDrop(this.self, this.#bucket, () => this.#take(message));
     return Next.noreply(null);
   }
 
@@ -96,7 +93,6 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
   #take(message: unknown): void {
     const beaten = readBeaten(message);
     if (beaten !== null) return this.#holds.heartbeat.onBeaten(beaten);
-    if (isMovedTerm(message)) return this.#holds.heartbeat.onMoved(readMoved(message));
     if (isNoticeTerm(message)) return this.#holds.onNotice(readNotice(message));
     if (!isAnyDown(message)) return;
     const pid = message.object as Pid;
@@ -106,12 +102,6 @@ export class LockServer extends StoreServer<null, Call<DrainRequest, null>, Lock
 
   #watch(pid: Pid): void {
     if (!this.#watched.has(pid.key)) this.#watched.set(pid.key, this.self.monitor(pid));
-  }
-
-  async #attachAgain(): Promise<CastResult<null>> {
-    const view = await this.#attachment.attachAgain();
-    if (view !== null) this.#holds.heartbeat.onView(view);
-    return Next.noreply(null);
   }
 }
 

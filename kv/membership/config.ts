@@ -63,6 +63,11 @@ export function forcedConfig(prev: ClusterConfig, members: readonly Member[], ra
   return { ...prev, epoch, size, members, syncEpoch: epoch, resetEpoch: epoch, prev: withoutHistory(prev) };
 }
 
+/** Whether an operator has forced a configuration between these two. */
+export function isForced(earlier: Config, later: Config): boolean {
+  return Math.floor(earlier.epoch / FORCED_EPOCHS) < Math.floor(later.epoch / FORCED_EPOCHS);
+}
+
 function withoutHistory({ cluster, epoch, size, members, syncEpoch, resetEpoch }: Config): Config {
   return { cluster, epoch, size, members, syncEpoch, resetEpoch, prev: null };
 }

@@ -1,7 +1,7 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
-import { hostOf, invalidArgument, isLoopback, parseNodeName } from '../../runtime/internal.ts';
 import type { QuorateError } from '../../runtime/index.ts';
+import { hostOf, invalidArgument, isLoopback, parseNodeName } from '../../runtime/internal.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 
@@ -33,6 +33,11 @@ export interface ClusterOptions {
    * a cluster, even if its data directory is empty. Required with `dataDir: null`.
    */
   readonly bootstrap?: 'new' | 'join';
+  /**
+   * How long a voter may be unavailable before a non-voting node replaces it, if there is one. Default 20,000 ms.
+   * With `Infinity`, only `Cluster.replaceMember` does.
+   */
+  readonly replaceAfterMs?: number;
 }
 
 export interface CheckedClusterOptions {
@@ -41,6 +46,7 @@ export interface CheckedClusterOptions {
   readonly join: readonly NodeName[];
   readonly dataDir: string | null | undefined;
   readonly mayFound: boolean;
+  readonly replaceAfterMs: number;
   /** A cluster may run on nodes that this one has not been told of, or not yet: they dial their founders. */
   readonly listensFirst?: boolean;
   readonly takesAnySize?: boolean;
@@ -60,11 +66,13 @@ export function assertDataDir(path: string | null | undefined): void {
 
 /** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
 export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
-  const { clusterSize = 3, join = [], dataDir, bootstrap } = options;
+  const { clusterSize = 3, join = [], dataDir, bootstrap, replaceAfterMs = 20_000 } = options;
   if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > VOTERS_MAX)
     throw invalidOption('clusterSize', `an integer from 1 to ${VOTERS_MAX}`, clusterSize);
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
     throw invalidOption('bootstrap', "'new' or 'join'", bootstrap);
+  if (typeof replaceAfterMs !== 'number' || !(replaceAfterMs >= 0))
+    throw invalidOption('replaceAfterMs', 'a number of milliseconds', replaceAfterMs);
   assertDataDir(dataDir);
   for (const [option, names] of Object.entries({ founders: options.founders, join })) {
     if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
@@ -91,6 +99,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
     // the program may go to another folder later
     dataDir: typeof dataDir === 'string' ? resolve(dataDir) : dataDir,
     mayFound: bootstrap !== 'join',
+    replaceAfterMs,
     // not on loopback: tests and first steps found many clusters, and there folders outlive their programs
     listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),
     takesAnySize: isJoiner && options.clusterSize === undefined,

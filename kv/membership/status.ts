@@ -1,185 +1,144 @@
-/**
- * How a node sees its cluster, as plain data for people and programs: configurations, what each member does, and what
- * is waited for.
- */
-import type { Config, Member, NodeName } from '../paxos/messages.ts';
-import { quorumSize } from '../paxos/quorum.ts';
-import { connectedHellos, helloOf, isGone, presentMembers, reachableMembers, votingMembers } from '../cluster/evidence.ts';
-import { countCluster, explainBucket, explainCluster, explainUnsaved, type ClusterCounts } from '../cluster/words/explain.ts';
-import { explainUnreachable } from '../cluster/absent.ts';
-import { explainStorages } from '../cluster/words/storages.ts';
-import { memberNamed } from './config.ts';
-import { isGuest, sizeDifference } from '../cluster/messages/hello.ts';
-import { mergingMembers, type Merging } from '../cluster/merging.ts';
-import { chainOf, newestOf } from '../cluster/record/record.ts';
-import { ownSeat } from '../cluster/plan.ts';
-import { remembered } from '../cluster/remembered.ts';
-import type { ClusterState } from '../cluster/state.ts';
+/** The cluster as one node sees it, as plain data for people and programs. */
+import type { Member, NodeName } from '../paxos/messages.ts';
+import { bucketConditions, clusterConditions, warnings } from './conditions.ts';
+import { describeConditions, type Condition } from './log-messages.ts';
+import type { NodeStatus } from './messages.ts';
+import { blockedBy, bootstrapElectorate, isProposal } from './planner.ts';
+import { isGuest, namesOf, type Roster } from './roster.ts';
+import { rosterOf, type State } from './state.ts';
 
 export interface MemberStatus {
   readonly name: NodeName;
   /**
-   * `active`: it votes. `merging`: it has its seat and takes over what was decided before. `missing`: not connected; of
-   * its state nothing is known. `restarted`: it answers from a later start and has lost what this member held.
+   * - `voting`: it is connected and votes.
+   * - `catching_up`: it votes after a state transfer.
+   * - `failed`: it cannot use its data directory.
+   * - `missing`: it is not connected.
    */
-  readonly state: 'active' | 'merging' | 'missing' | 'restarted';
+  readonly state: 'voting' | 'catching_up' | 'failed' | 'missing';
 }
 
 export interface ConfigStatus {
   readonly epoch: number;
-  readonly seats: number;
-  /** How many members have to agree. */
+  /** The number of votes, including vacant ones. */
+  readonly size: number;
   readonly quorum: number;
   readonly members: readonly MemberStatus[];
+  /** The last epoch in which keys may have been lost by a force reset or a restart of a memory cluster; else 0. */
+  readonly resetEpoch: number;
 }
 
-export interface BucketStatus extends ConfigStatus {
+/** A bucket that runs on a connected node, or that a member has keys for. */
+export interface BucketStatus {
   readonly bucket: string;
-  /** Nodes that will vote and do not yet: until they do, the bucket survives the loss of fewer members. */
-  readonly merging: readonly Merging[];
-  /** This node does not run it: it has no part in whether this node has a quorum, and is not in `waits`. */
-  readonly notRunHere?: true;
+  /** The connected nodes that run it. */
+  readonly nodes: readonly NodeName[];
+  /** Whether a quorum of voters runs it. */
+  readonly hasQuorum: boolean;
+  /** Whether this node runs it, or was started with it. */
+  readonly isLocal: boolean;
 }
 
-export interface ClusterStatus extends ClusterCounts {
+export interface ClusterStatus {
   readonly node: NodeName;
+  /** The id of the cluster; null before this node has joined one. */
   readonly cluster: string | null;
-  /** Names of the configuration's members. */
+  readonly clusterSize: number;
+  /** The connected members, including this node. Before the bootstrap, the connected initial members. */
+  readonly connected: number;
+  /** Whether a quorum of members votes, or is about to. */
+  readonly hasQuorum: boolean;
+  /**
+   * False while a vote is changing hands, or while this non-voting node is expected to replace a missing member.
+   * A rolling restart must not stop the next node meanwhile.
+   */
+  readonly isSettled: boolean;
   readonly members: readonly NodeName[];
-  /** In words: what this node's cluster and buckets wait for. Empty when all is well. */
-  readonly waits: readonly string[];
-  /** The cluster's configuration; null while none is known. */
+  /** The connected nodes without a vote, including this one. The nodes of commands are not listed. */
+  readonly nonVoters: readonly NodeName[];
   readonly configuration: ConfigStatus | null;
-  /** Connected nodes without a seat, this one included; those of commands are not counted. */
-  readonly clients: readonly NodeName[];
-  /** This node has no seat yet, and is about to take one that is free. */
-  readonly takesSeat?: true;
-  /** Buckets that were founded, as this node knows them. */
   readonly buckets: readonly BucketStatus[];
-  /** Those of this node's `buckets` that run and were not founded yet, if there are any: they answer nothing. */
-  readonly unfounded?: readonly string[];
-  /** In words, with the ways out, if this node was started with another `clusterSize` than the cluster has. */
-  readonly sizeDiffers?: string;
-  /** In words, if this node and a member, or this member and a client, differ in keeping a bucket on disk. */
-  readonly storageDiffers?: readonly string[];
-  /** Every reset by force, for ever: since then values may be missing, or be back. */
-  readonly resets: readonly { readonly epoch: number; readonly members: readonly NodeName[] }[];
+  /** What this node is waiting for, and which nodes have a problem. It is empty when all is well. */
+  readonly conditions: readonly Condition[];
+  /** The conditions as messages. */
+  readonly waits: readonly string[];
+  /** Settings that differ from the cluster's. */
+  readonly warnings: readonly Condition[];
 }
 
-/** The names of the members that are in one of these states. */
 export function membersIn(config: ConfigStatus | null, ...states: readonly MemberStatus['state'][]): NodeName[] {
   return config?.members.flatMap(({ name, state }) => (states.includes(state) ? name : [])) ?? [];
 }
 
-/** Do enough members vote, in the cluster and in every bucket of this node? */
-export function isAnswered({ hasQuorum, buckets, unfounded }: ClusterStatus): boolean {
-  const isSilent = (one: BucketStatus): boolean => one.notRunHere !== true && lacksVotes(one);
-  return hasQuorum && unfounded === undefined && !buckets.some(isSilent);
+/** Whether a quorum votes in every bucket of this node. */
+export function isAnswered({ hasQuorum, buckets }: ClusterStatus): boolean {
+  return hasQuorum && buckets.every((bucket) => bucket.hasQuorum || !bucket.isLocal);
 }
 
-/** Of buckets without a quorum about which `waits` is silent, as they do not run on this node. */
-export function explainStuck({ buckets, waits }: ClusterStatus): string[] {
-  const untold = buckets.filter((one) => isStuck(one) && (one.notRunHere === true || waits.length === 0));
-  return untold.map((one) => `bucket ${one.bucket} has no quorum: ask ${runnerOf(one)}, which runs it, why`);
+export function statusOf(state: State): ClusterStatus {
+  const roster = rosterOf(state);
+  const conditions = clusterConditions(state);
+  if (roster !== null) for (const bucket of state.buckets.keys()) conditions.push(...bucketConditions(state, roster, bucket));
+  const common = { node: state.hard.name, conditions, waits: describeConditions(conditions) };
+  return { ...common, ...(roster === null ? beforeBootstrap(state) : ofRoster(state, roster)) };
 }
 
-const runnerOf = (one: BucketStatus): NodeName | undefined =>
-  membersIn(one, 'active', 'merging')[0] ?? one.merging[0]?.name;
+type Facts = Omit<ClusterStatus, 'node' | 'conditions' | 'waits'>;
 
-export const isRun = (one: BucketStatus): boolean => runnerOf(one) !== undefined;
+function beforeBootstrap(state: State): Facts {
+  const { clusterSize } = state.settings;
+  const connected = Math.min(clusterSize, Math.max(1, bootstrapElectorate(state).length));
+  const nothing = { cluster: null, configuration: null, members: [], nonVoters: [], buckets: [], warnings: [] };
+  return { ...nothing, clusterSize, connected, hasQuorum: false, isSettled: false };
+}
 
-/** Somebody runs it, and too few vote. */
-const isStuck = (one: BucketStatus): boolean => isRun(one) && lacksVotes(one);
-
-const lacksVotes = (one: BucketStatus): boolean => membersIn(one, 'active').length < one.quorum;
-
-/** The same object while nothing of it has changed. */
-export const statusOf: (state: ClusterState) => ClusterStatus = remembered((state) => {
-  const { record } = state;
-  const own = newestOf(record.system);
-  const running = own === null ? [] : [...state.running.keys()];
-  const buckets = running.map((bucket) => explainBucket(state, bucket));
-  const waits = [
-    state.unsaved,
-    own && explainUnsaved(state), // before there is a cluster, its founding says so
-    explainCluster(state),
-    ...explainUnreachable(state),
-    ...buckets,
-  ];
-  const here = [record.name, ...peersOf(state)].sort();
-  const unfounded = running.filter(
-    (bucket) => state.settings.ownBuckets?.includes(bucket) && newestOf(chainOf(record, bucket)) === null,
-  );
-  const sizeDiffers = sizeDifference(record, state.settings);
-  const storageDiffers = explainStorages(state);
+function ofRoster(state: State, roster: Roster): Facts {
+  const { config, nodes, quorum, voters } = roster;
+  const { cluster, epoch, size, resetEpoch } = config;
+  const members = config.members.map((member) => ({ name: member.name, state: memberState(roster, member, voters) }));
   return {
-    ...countCluster(state),
-    ...(unfounded.length > 0 ? { unfounded } : {}),
-    ...(sizeDiffers === null ? {} : { sizeDiffers }),
-    ...(storageDiffers.length === 0 ? {} : { storageDiffers }),
-    ...(own !== null && takesSeat(state, own) ? { takesSeat: true } : {}),
-    node: record.name,
-    cluster: own?.cluster ?? null,
-    members: own?.members.map((m) => m.name) ?? [],
-    waits: waits.filter((text): text is string => text !== null),
-    configuration: own === null ? null : configStatus(own, (m) => systemStateOf(state, m)),
-    clients: own === null ? [] : here.filter((name) => memberNamed(own, name) === undefined),
-    buckets: own === null ? [] : bucketStatuses(state, own),
-    resets: record.system.configs
-      .filter((c) => c.forced === true)
-      .map((c) => ({ epoch: c.epoch, members: c.members.map((m) => m.name) })),
+    cluster,
+    clusterSize: size,
+    connected: members.filter(({ state }) => state !== 'missing').length,
+    hasQuorum: availableMembers(state, roster).length >= quorum,
+    isSettled: isSettled(state, roster),
+    members: members.map(({ name }) => name),
+    nonVoters: namesOf(nodes.filter((node) => roster.standingOf(node) === null && !isGuest(node))),
+    configuration: { epoch, size, quorum, members, resetEpoch },
+    buckets: bucketStatuses(state, roster),
+    warnings: warnings(state, roster),
   };
-});
-
-/** The other nodes that are connected and fit, but for those of commands. */
-export function peersOf(state: ClusterState): NodeName[] {
-  return connectedHellos(state)
-    .flatMap((hello) => (isGuest(hello) ? [] : hello.name))
-    .sort();
 }
 
-/** Not while full disks keep it from that: it serves as a client then. */
-function takesSeat(state: ClusterState, own: Config): boolean {
-  if (state.unsaved !== null || ownSeat(state, own) === null) return false;
-  return (
-    reachableMembers(state, own).filter((name) => helloOf(state, name)?.unsaved !== true).length >=
-    quorumSize(own.seats)
-  );
+/** The members that vote, and those that will after a state transfer that is under way. */
+export function availableMembers({ plan }: State, roster: Roster): NodeStatus[] {
+  const behind = blockedBy(plan) === 'catching_up' ? roster.nodesThatAre('behind') : [];
+  return [...new Set([...roster.voters, ...behind])];
 }
 
-function bucketStatuses(state: ClusterState, own: Config): BucketStatus[] {
-  const statuses: BucketStatus[] = [];
-  for (const bucket of Object.keys(state.record.buckets).sort()) {
-    const newest = newestOf(chainOf(state.record, bucket));
-    if (newest === null) continue;
-    const present = presentMembers(state, bucket, newest);
-    const voting = votingMembers(state, bucket, newest);
-    const stateOf = (m: Member): MemberStatus['state'] => {
-      if (voting.includes(m)) return 'active';
-      if (present.includes(m)) return 'merging';
-      return isGone(state, own, bucket, m) ? 'restarted' : 'missing';
-    };
-    const merging = mergingMembers(state, own, bucket);
-    const here = state.running.get(bucket);
-    const status: BucketStatus = { bucket, ...configStatus(newest, stateOf), merging };
-    // a store does not begin to work by a stop; but nobody waits for a bucket that all have stopped
-    const wasHere = state.leaving.has(bucket) && (state.isStopping || isRun(status));
-    const isHere = here !== undefined || wasHere || state.settings.ownBuckets?.includes(bucket);
-    statuses.push(isHere ? status : { ...status, notRunHere: true });
-  }
-  return statuses;
+function memberState(roster: Roster, member: Member, voters: readonly NodeStatus[]): MemberStatus['state'] {
+  const node = roster.nodeOf(member);
+  if (node === undefined) return 'missing';
+  if (node.trouble !== null) return 'failed';
+  return voters.includes(node) ? 'voting' : 'catching_up';
 }
 
-function configStatus(config: Config, stateOf: (m: Member) => MemberStatus['state']): ConfigStatus {
-  const members = config.members.map((m) => ({ name: m.name, state: stateOf(m) }));
-  return { epoch: config.epoch, seats: config.size, quorum: quorumSize(config.size), members };
+function isSettled({ plan, settings, nodes: [me] }: State, roster: Roster): boolean {
+  if (isProposal(plan) || blockedBy(plan) === 'catching_up') return false;
+  const { electorate, candidates } = roster;
+  const isAbsent = ({ name }: Member): boolean => electorate.every(({ missing }) => missing.includes(name));
+  const isExpected = settings.replaceAfterMs < Infinity && candidates.includes(me);
+  return !isExpected || !roster.membersThatAre('missing', 'failed').some(isAbsent);
 }
 
-/** Members of the cluster are boot records: `restarted` is one that lost its record. */
-function systemStateOf(state: ClusterState, member: Member): MemberStatus['state'] {
-  const { record } = state;
-  const now = member.name === record.name ? record : helloOf(state, member.name);
-  if (now === null) return 'missing';
-  if (now.id !== member.id) return 'restarted';
-  return now.active ? 'active' : 'merging';
+function bucketStatuses({ settings, buckets }: State, { nodes, voters, quorum }: Roster): BucketStatus[] {
+  const local = new Set([...settings.buckets, ...buckets.keys()]);
+  const serving = new Map<string, NodeStatus[]>();
+  for (const bucket of [...local, ...voters.flatMap(({ tables }) => tables)]) serving.set(bucket, []);
+  for (const node of nodes) for (const bucket of node.buckets) serving.set(bucket, [...(serving.get(bucket) ?? []), node]);
+  return [...serving.keys()].sort().map((bucket) => {
+    const all = serving.get(bucket) ?? [];
+    const hasQuorum = all.filter((node) => voters.includes(node)).length >= quorum;
+    return { bucket, nodes: namesOf(all), hasQuorum, isLocal: local.has(bucket) };
+  });
 }

@@ -1,94 +1,72 @@
-/**
- * What the cluster's process tells a bucket's processes, and what they tell it. These messages stay on the node.
- */
-import type { Config, Member, NodeName } from '../paxos/messages.ts';
-import { sameMember } from '../paxos/quorum.ts';
-import type { StoreLogCode } from '../server/cast.ts';
+/** What the cluster service tells the processes of a bucket on its node. */
+import type { Config, Member } from '../paxos/messages.ts';
+import { placeOf } from '../paxos/quorum.ts';
+import { isCount, isFlag, isText, listOf, object, orNull, union, type Shape } from '../server/shape.ts';
+import { describeConditions } from './log-messages.ts';
+import { isConfig, isMember } from './messages.ts';
+import { memberOf } from './roster.ts';
+import { ownProposal, rosterOf, type State } from './state.ts';
+import { availableMembers, membersIn, type ClusterStatus } from './status.ts';
 
-/** The bucket as the cluster's process sees it now; sent to every subscriber whenever it changes. */
 export interface BucketView {
   readonly bucket: string;
-  /** This node's bucket boot; null while the bucket does not run here. */
+  /** Null if the members are not nodes. */
   readonly me: Member | null;
-  /** Decided configurations, oldest first. */
-  readonly configs: readonly Config[];
-  /** Boots that are connected now, each as its own node told, this node's among them. */
+  /** Null while the bucket must not serve. */
+  readonly config: Config | null;
+  /** The members that are connected and run the bucket. */
   readonly present: readonly Member[];
-  /**
-   * This boot must be given up for a new one: it was `removed`, or came too late to merge, and nobody needs its state
-   * any more; or its merge is `hopeless` and, unless it holds something already, it only blocks the others.
-   */
-  readonly renew: 'removed' | 'hopeless' | null;
-  /** This node's member votes, or the node has no vote and will not get one. */
+  /** It changes when the acceptor must look at its table again. */
+  readonly revision: number;
+  /** This node votes, or is not about to. */
   readonly isSettled: boolean;
-  /** In words: what the bucket waits for; null when it works, and all its members vote. */
+  /** What the bucket is waiting for, as a message. */
   readonly waits: string | null;
-  /** The members are no nodes: a proposer speaks for them. */
+  /** The members are not nodes, and the proposer talks to them itself. */
   readonly isForeign?: true;
-}
-
-/** Casts to the cluster's process. */
-export type ClusterCast =
-  /** The bucket's acceptor votes in that epoch (0: it does not). */
-  | {
-      readonly kind: 'bucketActive';
-      readonly bucket: string;
-      readonly boot: number;
-      readonly epoch: number;
-      /** How much of what it has to take over before it votes it has, in percent. */
-      readonly merged: number;
-      /** Why the disk keeps it from voting. */
-      readonly trouble?: string;
-    }
-  /** What is on the disk of that boot counts no more. */
-  | { readonly kind: 'bootGivenUp'; readonly bucket: string; readonly boot: number }
-  /** A bucket heard of a decided configuration on its own. */
-  | { readonly kind: 'learned'; readonly bucket: string; readonly config: Config }
-  /** The request that was made with this token is not wanted any more. */
-  | { readonly kind: 'withdraw'; readonly token: string }
-  /** Nodes that there may be now. */
-  | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
-  /** For the log of this node. */
-  | { readonly kind: 'said'; readonly code: StoreLogCode; readonly text: string }
-  /** The same for what may come very often, such as a message that cannot be read: it is logged sparingly. */
-  | { readonly kind: 'trouble'; readonly code: StoreLogCode; readonly text: string };
-
-export function acceptorName(bucket: string): string {
-  return `${bucket}.Acceptor`;
-}
-
-export function proposerName(bucket: string): string {
-  return `${bucket}.Proposer`;
-}
-
-export function learnerName(bucket: string): string {
-  return `${bucket}.Learner`;
-}
-
-/** The process that holds the writer lock on the bucket's files. */
-export function writerName(bucket: string): string {
-  return `${bucket}.Writer`;
-}
-
-/** The process that makes callers wait for a bucket, instead of failing, while the system thread restarts. */
-export function standInName(bucket: string): string {
-  return `${bucket}.StandIn`;
-}
-
-export function isPresent(view: BucketView, name: NodeName): boolean {
-  return view.present.some((member) => member.name === name);
-}
-
-/** The members whose very incarnation is connected, as bits. */
-export function maskOf(config: Config, view: BucketView): number {
-  let mask = 0;
-  for (const [place, member] of config.members.entries()) {
-    if (view.present.some((p) => sameMember(p, member))) mask |= 1 << place;
-  }
-  return mask;
 }
 
 export interface ViewCast {
   readonly kind: 'view';
   readonly view: BucketView;
+}
+
+export const isViewCast: Shape = union({
+  view: {
+    view: object({
+      bucket: isText,
+      me: orNull(isMember),
+      config: orNull(isConfig),
+      present: listOf(isMember),
+      revision: isCount,
+      isSettled: isFlag,
+      waits: orNull(isText),
+    }),
+  },
+});
+
+/** Returns the function that gives the view of each bucket. */
+export function viewsOf(state: State, status: ClusterStatus, revision: number): (bucket: string) => BucketView {
+  const roster = rosterOf(state);
+  const me = memberOf(state.hard);
+  const available = roster === null ? [] : availableMembers(state, roster);
+  const isCatchingUp = membersIn(status.configuration, 'catching_up').includes(me.name) && roster?.standingOf(me) != null;
+  const isSettled = roster !== null && !isCatchingUp && ownProposal(state)?.copiesFirst !== true;
+  return (bucket) => {
+    const conditions = status.conditions.filter((one) => !('bucket' in one) || one.bucket === bucket);
+    return {
+      bucket,
+      me,
+      config: state.buckets.get(bucket)?.isServing === true ? state.hard.config : null,
+      present: available.filter(({ buckets }) => buckets.includes(bucket)).map(memberOf),
+      revision,
+      isSettled,
+      waits: describeConditions(conditions).join(' ') || null,
+    };
+  };
+}
+
+/** The present members as a bit for each place. */
+export function maskOf(config: Config, { present }: BucketView): number {
+  return present.reduce((mask, member) => (placeOf(config, member) < 0 ? mask : mask | (1 << placeOf(config, member))), 0);
 }

@@ -3,44 +3,25 @@
  * holds the boot record's folder, and under it a supervisor of the cluster's process and the buckets. The root answers
  * when the tree stands, or with the error that kept it from it.
  */
-import {
-  Exit,
-  isDown,
-  isExit,
-  isPid,
-  isTagged,
-  QuorateError,
-  realEnv,
-  tuple,
-  type Atom,
-  type Env,
-  type LocalNode,
-  type Pid,
-  type Self,
-} from '../../runtime/index.ts';
-import { nodeError } from './error-messages.ts';
+import { Exit, isDown, isExit, isPid, isTagged, QuorateError, tuple, type Atom, type LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
-import { waitForLog } from '../bucket/disk/log-server.ts';
-import type { BucketStorage } from '../bucket/context.ts';
-import { leave } from '../bucket/seat-server.ts';
-import { createKept, type ClusterArgs } from '../cluster/cluster-args.ts';
-import { ClusterServer } from '../membership/cluster-server.ts';
-import type { CheckedClusterOptions } from '../membership/options.ts';
-import { openRecordFile } from '../cluster/record/record-file.ts';
-import { createMemoryStorage, type RecordStorage } from '../cluster/record/record-storage.ts';
-import { endsInTime } from '../cluster/record/hang.ts';
-import { defaultDataDir } from '../storage/default-directory.ts';
-import { CLUSTER } from '../server/cast.ts';
+import type { BucketContext } from '../bucket/context.ts';
 import { lockServerSpec } from '../locks/lock-server.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
-import { START_WATCH, tellStep } from '../server/start-steps.ts';
-import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
-import { watchStart } from './start-watch.ts';
+import { ClusterServer } from '../membership/cluster-server.ts';
+import type { CheckedClusterOptions } from '../membership/options.ts';
+import { CLUSTER } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
+import { START_WATCH } from '../server/start-steps.ts';
+import type { StorageKind } from '../storage/hard-state.ts';
+import { replicaClosed } from '../storage/replica.ts';
+import { POLL_MS, settlesInTime } from '../storage/timeout.ts';
+import { nodeError } from './error-messages.ts';
 import type { Log } from './log-messages.ts';
+import { watchStart } from './start-watch.ts';
 
 const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
 const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
@@ -48,8 +29,6 @@ const STOP: Atom = nameAtom('$clusterStop');
 const STOPPED: Atom = nameAtom('$clusterStopped');
 /** Trees are gone in far less; it keeps a program from waiting for ever for what went wrong. */
 const STOP_MS = 30_000;
-/** What is not settled by then is at the next start. */
-const LOG_MS = 5000;
 /** How much longer the root is waited for. */
 const ROOT_MS = 15_000;
 
@@ -58,25 +37,15 @@ export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 export interface TreeOptions {
   readonly options: CheckedClusterOptions;
   readonly buckets: readonly BucketSpec[];
-  /** The default for buckets that are started later. */
-  readonly storage?: BucketStorage | undefined;
+  readonly storage: StorageKind;
   /** Null: this node keeps no locks. */
   readonly locks: LockTimes | null;
-  readonly silenceMs?: number;
-  /** Of the data directory, where who starts the tree has taken that. */
-  readonly lockName?: string | undefined;
-}
-
-export interface LocalParts {
-  readonly env?: Env | undefined;
-  readonly storage?: RecordStorage | undefined;
 }
 
 /** The root process, when its tree stands. Rejects with what kept it from it, and with `timeout`. */
 export async function startClusterRoot(
   node: LocalNode,
   tree: TreeOptions,
-  parts: LocalParts = {},
   log?: Log,
 ): Promise<Pid> {
   const { systemThread, name } = node;
@@ -86,7 +55,7 @@ export async function startClusterRoot(
     const module = new URL('./cluster-tree.js', import.meta.url).href;
     const root =
       systemThread === 0
-        ? node.spawn((own) => runClusterRoot(own, starter, tree, parts))
+        ? node.spawn((own) => runClusterRoot(own, starter, tree))
         : await self.spawn(module, 'runClusterRoot', [starter, tree], { thread: systemThread });
     self.monitor(root);
     const given = await watchStart(self, log);
@@ -115,19 +84,15 @@ export async function runClusterRoot(
   self: Self,
   starter: Pid,
   tree: TreeOptions,
-  parts: LocalParts = {},
 ): Promise<void> {
   self.trapExit(true);
   markInternal(self);
   for (const { bucket } of tree.buckets) reserveNames(bucket); // on this thread too
-  const { env = realEnv } = parts;
-  let storage: RecordStorage | null = null;
   let supervisor: Pid;
   try {
-    storage = parts.storage ?? (await openStorage(self, tree.options, tree.lockName));
-    supervisor = await startTree(self, starter, tree, storage, env);
+    supervisor = await startTree(self, starter, tree);
   } catch (error) {
-    await release(self, storage, env);
+    await release(self);
     const { code, message } = whyFailed(error);
     self.send(starter, tuple(CLUSTER_FAILED, code, message));
     return;
@@ -138,15 +103,24 @@ export async function runClusterRoot(
     (isTagged(message, STOP, 2) && isPid(message[1])) || isEnd(message);
   const message = await self.receive(isStop);
   if (!isEnd(message)) await endTree(self, supervisor);
-  await release(self, storage, env);
+  await release(self);
   if (isEnd(message)) self.exit(message.reason);
   self.send(message[1] as Pid, STOPPED);
 }
 
-/** A disk that hangs keeps the folder; it must not keep the node's connections, and its seat with them. */
-async function release(self: Self, storage: RecordStorage | null, env: Env): Promise<void> {
-  await waitForLog(self, LOG_MS);
-  if (storage !== null) await endsInTime(storage.release(), env, 1);
+/** A hanging disk keeps the directory locked, but it must not keep the node from stopping. */
+async function release(self: Self): Promise<void> {
+  const { scheduler } = innerOf(self);
+  await settlesInTime(replicaClosed(scheduler), scheduler.env);
+}
+
+/** Hands this node's vote over if possible. Rejects if the cluster service exits or stops responding. */
+async function leave(self: Self): Promise<void> {
+  const service = self.whereis(CLUSTER);
+  if (service === undefined) return;
+  const id = ClusterServer.sendRequest(service, { kind: 'request', request: { kind: 'leave' }, timeoutMs: 0 }, { self });
+  while ((await ClusterServer.waitResponse(id, { self, timeoutMs: POLL_MS })) === undefined)
+    await ClusterServer.call(service, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
 }
 
 /** However it ends, the record is released after it. */
@@ -163,7 +137,7 @@ async function endTree(self: Self, supervisor: Pid): Promise<void> {
  * both.
  */
 export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise<void> {
-  await leave(self, null).catch(() => log?.({ code: 'handoff_skipped' }));
+  await leave(self).catch(() => log?.({ code: 'handoff_skipped' }));
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);
@@ -171,51 +145,23 @@ export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise
   self.demonitor(ref, { flush: true });
 }
 
-export async function openStorage(
-  self: Self,
-  { dataDir }: CheckedClusterOptions,
-  lockName?: string,
-): Promise<RecordStorage> {
-  if (dataDir === null) return createMemoryStorage();
-  return openRecordFile(dataDir ?? defaultDataDir(self.node), lockName);
-}
-
-function startTree(self: Self, starter: Pid, tree: TreeOptions, storage: RecordStorage, env: Env): Promise<Pid> {
-  const { options, locks, silenceMs } = tree;
-  // one that keeps no locks itself is a member for those of others
-  const ofLocks = { bucket: LOCK_BUCKET, takeoverMs: (locks ?? LOCK_TIMES).takeoverMs };
-  // its log lines go to those who watch the cluster
-  const args = { options, locks: ofLocks, silenceMs, storage, env, log: () => undefined, ...createKept() };
-  const ofBuckets = { buckets: tree.buckets.map(({ bucket }) => bucket), keepsByDefault: tree.storage === 'disk' };
-  const cluster = clusterChild({ ...args, ...ofBuckets }, (own) => {
-    markInternal(own);
-    own.send(starter, own.pid);
-    tellStep(innerOf(own).scheduler, `the boot record in ${storage.place}`);
-  });
-  const buckets = tree.buckets
-    .toSorted(inOrderOfStart)
-    .map((spec) =>
-      spec.bucket === LOCK_BUCKET && locks !== null
-        ? Bucket.childSpec({ ...spec, env, more: (shared) => [lockServerSpec(shared, locks)] })
-        : Bucket.childSpec({ ...spec, env }),
-    );
-  const init: SupervisorInit = { strategy: 'oneForOne', intensity: 5, children: [cluster, ...buckets] };
-  return Supervisor.startLink(init, { self });
-}
-
-/** The same on all nodes: a damaged bucket waits for others to start it, and they must not wait for a later one. */
-function inOrderOfStart(a: BucketSpec, b: BucketSpec): number {
-  const rank = ({ bucket }: BucketSpec): number => [LOCK_BUCKET, DEFAULT_BUCKET].indexOf(bucket);
-  return rank(b) - rank(a) || (a.bucket < b.bucket ? -1 : 1);
-}
-
-/** `prepare` is called with the supervisor. */
-export function clusterChild(args: ClusterArgs, prepare?: (self: Self) => void): ChildSpec {
-  const start = (self: Self): Promise<Pid> => {
-    prepare?.(self);
-    return ClusterServer.startLink(args, { self, name: CLUSTER.name });
+function startTree(self: Self, starter: Pid, { options, storage, buckets, locks }: TreeOptions): Promise<Pid> {
+  const { env } = innerOf(self).scheduler;
+  // A node without locks is still a member for the locks of other nodes.
+  const { takeoverMs } = locks ?? LOCK_TIMES;
+  const args = { options, storage, takeoverMs, buckets: buckets.map(({ bucket }) => bucket) };
+  const start = (supervisor: Self): Promise<Pid> => {
+    markInternal(supervisor);
+    supervisor.send(starter, supervisor.pid);
+    return ClusterServer.startLink(args, { self: supervisor, name: CLUSTER.name });
   };
-  return { id: CLUSTER.name, start };
+  // These buckets stop only with the node, so under `storage: 'memory'` they need not be ephemeral as well.
+  const children = buckets.map(({ bucket, ephemeral = false }) => {
+    const more = (shared: BucketContext): ChildSpec[] => (bucket === LOCK_BUCKET && locks !== null ? [lockServerSpec(shared, locks)] : []);
+    return Bucket.childSpec({ bucket, ephemeral, env, more });
+  });
+  const init: SupervisorInit = { strategy: 'oneForOne', intensity: 5, children: [{ id: CLUSTER.name, start }, ...children] };
+  return Supervisor.startLink(init, { self });
 }
 
 /** What a start failed for: a StartError only says that it did. */

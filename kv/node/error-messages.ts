@@ -1,11 +1,5 @@
 /** The errors of starting and managing a node, in the format of runtime/error-messages.ts. */
-import {
-  errorFactory,
-  renderError,
-  type ConditionWithCode,
-  type ErrorFactory,
-  type ErrorFields,
-} from '../../runtime/internal.ts';
+import { errorFactory, renderError, type ConditionWithCode, type ErrorFactory, type ErrorFields } from '../../runtime/internal.ts';
 import { StoreError, type OutcomeOfFailure, type StoreErrorCode } from '../errors.ts';
 
 export const NODE_ERRORS = {
@@ -40,15 +34,6 @@ export const NODE_ERRORS = {
   node_stopped: ['stopped', '<operation>: <node> was stopped.'],
 
   // Requests to the cluster
-  no_cluster: [
-    'no_cluster',
-    'No cluster service is running on this node. Start it with startQuorate, or with Cluster.childSpec in a supervisor. If it was started, it is restarting.',
-  ],
-  stopped_during_request: ['stopped', 'This node was stopped during the request. Completed steps remain in effect.'],
-  service_exited_during_request: [
-    'stopped',
-    'The cluster service on this node exited during the request. Completed steps remain in effect.',
-  ],
   global_name_failed: ['unknown', 'Cannot <operation> the name { global: <name> }: <why>'],
 
   // Backup and restore

@@ -1,6 +1,6 @@
 /** The level and text of every log line and health reason of a node, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
-import type { ClusterLogFields, QuorumFields } from '../cluster/status-line.ts';
+import { CONDITIONS, labelled, MEMBERSHIP_EVENTS, type ClusterLogFields, type ConditionFields } from '../membership/log-messages.ts';
 
 /** The names of the node's buckets, by where they are stored. */
 export type BucketsByStorage = Readonly<Record<'memory' | 'disk' | 'redis', readonly string[]>>;
@@ -33,7 +33,7 @@ export interface NodeLogFields extends ClusterLogFields, StoreFailureFields {
   ready_timed_out: { detail: string };
 }
 
-export interface HealthReasonFields extends StoreFailureFields {
+export interface HealthReasonFields extends StoreFailureFields, ConditionFields {
   node_starting: object;
   node_stopping: object;
   store_down: object;
@@ -42,7 +42,6 @@ export interface HealthReasonFields extends StoreFailureFields {
   store_thread_blocked: Blocked;
   bucket_restarting: { bucket: string };
   redis_unavailable: { bucket: string; waitsFor: string | null };
-  cluster_waiting: { detail: string };
 }
 
 export type NodeLogEvent = EventOf<NodeLogFields>;
@@ -57,20 +56,6 @@ export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
 
 const detail = (fields: { detail: string }): string => fields.detail;
 const blocked = ({ blockedBy }: Blocked): string => (blockedBy === null ? 'blocked' : `blocked by ${blockedBy}`);
-const labelled = (label: string, names: readonly string[]): string[] =>
-  names.length === 0 ? [] : [`${label}: ${names.join(', ')}.`];
-
-function quorumText(f: QuorumFields): string {
-  return [
-    `[quorum:${f.hasQuorum ? 'yes' : 'no'}] [cluster:${f.connected}/${f.clusterSize}]`,
-    ...labelled('Joined', f.joined),
-    ...labelled('Left', f.left),
-    ...labelled('Now voting', f.promoted),
-    ...labelled('Not voting', f.demoted),
-    ...labelled('Cause', f.causes),
-  ].join(' ');
-}
-
 function startedText({ node, memory, disk, redis }: NodeLogFields['node_started']): string {
   const risk = 'Data in memory is lost if a majority of the members stops.';
   return [
@@ -91,15 +76,8 @@ const STORE_FAILURES: LogTable<StoreFailureFields> = {
 
 export const NODE_LOG: LogTable<NodeLogFields> = {
   node_started: info(startedText),
-  quorum_reached: info((f) => `Quorum reached. ${quorumText(f)}`),
-  quorum_lost: warn((f) => `Quorum lost. ${quorumText(f)}`),
-  cluster_changed: info(quorumText),
-  cluster_size_differs: error(detail),
-  cluster_size_matches: info(
-    (f) =>
-      `The cluster has been resized to ${f.clusterSize} and now matches this node's clusterSize. No action is needed.`,
-  ),
-
+  ...CONDITIONS,
+  ...MEMBERSHIP_EVENTS,
   ...STORE_FAILURES,
   store_start_slow: info(
     (f) => `The store has been starting for ${Math.round(f.elapsedMs / 1000)} s. It is waiting for ${f.step}.`,
@@ -139,12 +117,8 @@ export const NODE_LOG: LogTable<NodeLogFields> = {
   bucket_error: error(detail),
   bucket_info: info(detail),
   cluster_error: error(detail),
-  cluster_info: info(detail),
-  cluster_waiting: info(detail),
-  data_lost: error(detail),
   lock_error: error(detail),
   lock_info: info(detail),
-  memory_reset: warn(detail),
   schedule_error: error(detail),
   schedule_info: info(detail),
   singleton_error: error(detail),
@@ -152,6 +126,7 @@ export const NODE_LOG: LogTable<NodeLogFields> = {
 };
 
 export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
+  ...CONDITIONS,
   node_starting: info(() => 'The node is starting.'),
   node_stopping: info(() => 'The node is shutting down.'),
   ...STORE_FAILURES,
@@ -164,5 +139,4 @@ export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
     (f) =>
       `Bucket ${f.bucket} cannot use a quorum of its Redis servers.${f.waitsFor === null ? '' : ` It is waiting for ${f.waitsFor}.`}`,
   ),
-  cluster_waiting: info(detail),
 };

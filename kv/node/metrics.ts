@@ -4,7 +4,7 @@ import { innerOf, nameAtom, pidThread, runProcess, tuple2 } from '../../runtime/
 import { CallError, callServer } from '../../supervisors/index.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { proposerName } from '../membership/view.ts';
+import { proposerName } from '../server/bucket-names.ts';
 import { UNREADY_MS } from './store-keeper.ts';
 
 export interface BucketMetrics extends ProposerMetrics {

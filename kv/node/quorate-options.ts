@@ -1,25 +1,16 @@
 /** The options of `startQuorate`, checked before anything starts. */
-import { nodeError } from './error-messages.ts';
-import {
-  assertFlags,
-  assertHost,
-  assertKnown,
-  invalidArgument,
-  invalidType,
-  NODE_OPTIONS,
-  stderrLogger,
-} from '../../runtime/internal.ts';
 import { isAtom, type Atom, type Logger, type NodeOptions } from '../../runtime/index.ts';
+import { assertFlags, assertHost, assertKnown, invalidArgument, invalidType, NODE_OPTIONS, runtimeError, stderrLogger } from '../../runtime/internal.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
-import type { BucketStorage } from '../bucket/context.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
-import type { BucketSpec } from './cluster-tree.ts';
-import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { checkLockTimes, LOCK_TIMES, QUICK_LOCK_TIMES, type LockTimes } from '../locks/times.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
-import type { RecordStorage } from '../cluster/record/record-storage.ts';
+import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
+import type { StorageKind } from '../storage/hard-state.ts';
+import type { BucketSpec } from './cluster-tree.ts';
 import type { Discovery } from './discovery.ts';
+import { nodeError } from './error-messages.ts';
 import type { HealthListen } from './health-server.ts';
 import type { BucketsByStorage } from './log-messages.ts';
 
@@ -59,12 +50,10 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   readonly logger?: Logger | false;
   /**
    * Where the node keeps its keys and locks. `'disk'`, the default, syncs each write below `dataDir`, so the data
-   * survives a restart of all nodes. With `'memory'`, a restart of a majority can lose acknowledged writes. A node
+   * survives a restart of all nodes. With `'memory'`, the data is lost when a majority restarts at once. A node
    * without a data directory (`dataDir: null`) defaults to `'memory'`. Use the same value on all nodes.
    */
-  readonly storage?: BucketStorage;
-  /** Where the boot record is kept instead of a file; only with `threads: 0`. */
-  readonly recordStorage?: RecordStorage;
+  readonly storage?: StorageKind;
 }
 
 /** Options whose `name` is known. */
@@ -81,7 +70,7 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
   locks: true,
   health: true,
   storage: true,
-  recordStorage: true,
+  replaceAfterMs: true,
   stopOnSignals: true,
   ...NODE_OPTIONS,
 };
@@ -134,30 +123,30 @@ export interface NodeBuckets {
 }
 
 /** @throws `badarg` */
-export function nodeBuckets(given: readonly (string | Atom | NodeBucket)[], storage: BucketStorage): NodeBuckets {
+export function nodeBuckets(given: readonly (string | Atom | NodeBucket)[]): NodeBuckets {
   const all = given.map((one) => checkBucketOptions(typeof one === 'string' || isAtom(one) ? { bucket: one } : one));
   const twice = all.find(({ bucket }, i) => all.findIndex((other) => other.bucket === bucket) !== i);
   if (twice?.bucket === LOCK_BUCKET) throw nodeError('reserved_bucket', { bucket: LOCK_BUCKET });
   if (twice !== undefined) throw nodeError('duplicate_bucket', { bucket: twice.bucket });
   if (!all.some(({ bucket }) => bucket === DEFAULT_BUCKET)) all.unshift({ bucket: DEFAULT_BUCKET });
   const isOwn = (one: NodeBucket): boolean => one.storage === undefined;
-  const own = all.filter(isOwn).map((one) => ({ ...one, ephemeral: one.ephemeral ?? storage === 'memory' }));
+  const own = all.filter(isOwn);
   return { own, foreign: all.filter((one) => !isOwn(one)) };
 }
 
 /** The `storage` option with its default: a node that has a data directory uses it. */
-export function nodeStorage({ storage, dataDir, recordStorage }: QuorateOptions): BucketStorage {
-  const directory = recordStorage === undefined ? dataDir : recordStorage.folder;
-  return storage ?? (directory === null ? 'memory' : 'disk');
+export function nodeStorage({ storage, dataDir }: QuorateOptions): StorageKind {
+  if (storage === 'disk' && dataDir === null)
+    throw runtimeError('option_requires', { operation: 'startQuorate', argument: "storage: 'disk'", requires: 'a dataDir' });
+  return storage ?? (dataDir === null ? 'memory' : 'disk');
 }
 
 export function loggerOf({ logger, env }: NamedOptions): Logger | false {
   return logger ?? stderrLogger(env);
 }
 
-export function bucketsByStorage(buckets: readonly NodeBucket[]): BucketsByStorage {
-  const storageOf = ({ storage, ephemeral }: NodeBucket): string =>
-    storage !== undefined ? 'redis' : ephemeral === true ? 'memory' : 'disk';
+export function bucketsByStorage(buckets: readonly NodeBucket[], own: StorageKind): BucketsByStorage {
+  const storageOf = ({ storage }: NodeBucket): string => (storage === undefined ? own : 'redis');
   const namesIn = (place: string): string[] =>
     buckets.filter((one) => storageOf(one) === place).map(({ bucket }) => bucket);
   return { memory: namesIn('memory'), disk: namesIn('disk'), redis: namesIn('redis') };

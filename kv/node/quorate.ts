@@ -12,64 +12,39 @@
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
 import { LocalNode, realEnv, type Env } from '../../runtime/index.ts';
-import {
-  assertKnown,
-  assertNodeOptions,
-  assertOptions,
-  assertTimeout,
-  asSystemLimit,
-  knownEvent,
-  logLine,
-  reserveNames,
-  runProcess,
-  runtimeError,
-  silenceMsOf,
-  tellListeners,
-  writeLog,
-} from '../../runtime/internal.ts';
-import { nodeError } from './error-messages.ts';
-import { ANCHOR, runAnchor } from '../operations/anchor.ts';
-import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
-import { inTurns } from '../cluster/record/record-storage.ts';
-import type { ClusterStatus } from '../membership/status.ts';
-import type { TreeOptions } from './cluster-tree.ts';
-import { checkClusterOptions } from '../membership/options.ts';
-import { boundTo, startCaller } from './bound.ts';
-import type { WaitOptions } from '../operations/kv-options.ts';
+import { assertKnown, assertNodeOptions, assertOptions, assertTimeout, asSystemLimit, knownEvent, logLine, reserveNames, runProcess, tellListeners, writeLog } from '../../runtime/internal.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import {
-  assertQuorateOptions,
-  bucketsByStorage,
-  lockTimes,
-  loggerOf,
-  nodeBuckets,
-  nodeStorage,
-  type NamedOptions,
-  type NodeBucket,
-  type QuorateOptions,
-} from './quorate-options.ts';
-import { explainForeign, startForeign } from './foreign-buckets.ts';
-import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
-import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
-import { explainRestarting, isSettled, servingUntil, STARTING, type Health } from './health.ts';
-import { serveHealth } from './health-server.ts';
-import { metricsText } from './metric-families.ts';
-import { Meter, type Metrics, type Reader } from './metrics.ts';
+import { Register } from '../keys/register.ts';
+import { Versions } from '../keys/versions.ts';
 import { leaveWaiting } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
-import { whenReady, type Ready } from './ready.ts';
+import { checkClusterOptions } from '../membership/options.ts';
+import type { ClusterStatus } from '../membership/status.ts';
 import { Observatory } from '../observe/observatory.ts';
 import type { ObserverPage } from '../observe/observe.ts';
 import type { ObserveOptions } from '../observe/options.ts';
-import { Register } from '../keys/register.ts';
+import { ANCHOR, runAnchor } from '../operations/anchor.ts';
+import type { WaitOptions } from '../operations/kv-options.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
+import { boundTo, startCaller } from './bound.ts';
+import type { TreeOptions } from './cluster-tree.ts';
+import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
+import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
+import { nodeError } from './error-messages.ts';
+import { explainForeign, startForeign } from './foreign-buckets.ts';
+import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
+import { serveHealth } from './health-server.ts';
+import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
+import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
+import { metricsText } from './metric-families.ts';
+import { Meter, type Metrics, type Reader } from './metrics.ts';
+import { assertQuorateOptions, bucketsByStorage, lockTimes, loggerOf, nodeBuckets, nodeStorage, type NamedOptions, type NodeBucket, type QuorateOptions } from './quorate-options.ts';
+import { whenReady, type Ready } from './ready.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
 import { endOnSignals, forget, forgetAfter, guardStop, stopAtEnd } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
-import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
-import { Versions } from '../keys/versions.ts';
 
 export interface Quorate {
   readonly node: LocalNode;
@@ -150,6 +125,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     join,
     dataDir,
     bootstrap,
+    replaceAfterMs,
     buckets = [],
     globalNames = true,
     locks,
@@ -157,20 +133,13 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     stopOnSignals: isStoppedBySignals = true,
     ...more
   } = options;
-  const { storage: _storage, recordStorage, ...nodeOptions } = more;
+  const { storage: _storage, ...nodeOptions } = more;
   const storage = nodeStorage(options);
-  if (recordStorage !== undefined && options.threads !== 0)
-    throw runtimeError('option_requires', {
-      operation: 'startQuorate',
-      argument: 'recordStorage',
-      requires: 'threads: 0',
-    });
   const looksUp = isDiscovery(join);
-  const folder = recordStorage === undefined ? dataDir : undefined;
-  const given = { clusterSize, founders, bootstrap, join: looksUp ? undefined : join, dataDir: folder };
+  const given = { clusterSize, founders, bootstrap, replaceAfterMs, dataDir, join: looksUp ? undefined : join };
   const checked = checkClusterOptions(options.name, given, looksUp);
-  const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets, storage);
-  const tree = { options: checked, buckets: own, storage, locks: lockTimes(locks), silenceMs: silenceMsOf(more) };
+  const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets);
+  const tree = { options: checked, buckets: own, storage, locks: lockTimes(locks) };
   const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
@@ -190,7 +159,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
-    const stored = bucketsByStorage([...own, ...foreign]);
+    const stored = bucketsByStorage([...own, ...foreign], storage);
     writeLog(loggerOf(options), logLine(NODE_LOG, node.name, { code: 'node_started', node: node.name, ...stored }));
     onStarted?.();
     if (options.env === undefined) stopAtEnd(running, takesSignals);
@@ -232,7 +201,7 @@ class RunningQuorate implements Quorate {
     probes: Server | null,
     finder: Finder | null,
   ) {
-    const { env, recordStorage, globalNames = true } = options;
+    const { env, globalNames = true } = options;
     const logger = loggerOf(options);
     this.node = node;
     this.#stopping = new Stopping(node);
@@ -240,7 +209,7 @@ class RunningQuorate implements Quorate {
     this.#foreign = foreign;
     this.#hasGlobalNames = globalNames;
     this.#env = env;
-    this.#store = new StoreKeeper(node, tree, { env, storage: recordStorage && inTurns(recordStorage) }, this.#log);
+    this.#store = new StoreKeeper(node, tree, this.#log);
     this.#finder = finder;
     node.afterStop(() => probes?.close());
     node.afterStop(() => forget(this));
@@ -264,7 +233,6 @@ class RunningQuorate implements Quorate {
     if (this.#hasGlobalNames) installGlobalNames();
     const follower = this.node.spawn((self) => followCluster(self, this.#events));
     this.node.spawn(runAnchor, { name: ANCHOR });
-    // a bucket with damaged files does not start before others are found
     if (this.#finder !== null) this.#look(this.#finder);
     await this.#store.start();
     // it need not wait for its next look
@@ -336,7 +304,7 @@ class RunningQuorate implements Quorate {
 
   #noteReady(): void {
     if (this.status === null || this.#servingUntilMs < Infinity) return;
-    this.#wasReady ||= this.#isServing() && isSettled(this.status);
+    this.#wasReady ||= this.#isServing() && this.status.isSettled;
   }
 
   get #trouble(): HealthReason | null {
@@ -345,7 +313,7 @@ class RunningQuorate implements Quorate {
 
   health(): Health {
     this.#noteReady(); // no status tells of buckets that are not the cluster's
-    const ofCluster = this.status?.waits.map((detail) => healthReason({ code: 'cluster_waiting', detail }));
+    const ofCluster = this.status?.conditions.map(healthReason);
     const waits = this.#trouble === null ? (ofCluster ?? STARTING.waits) : [this.#trouble];
     return {
       live: this.#store.isLive,

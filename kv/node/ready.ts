@@ -1,20 +1,19 @@
 /** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
 import { hasCode, type Self } from '../../runtime/index.ts';
-import { nodeStoreError } from './error-messages.ts';
 import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
-import { Cluster } from './cluster.ts';
-import { isSettled, mergingNodes } from './health.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
+import { Cluster } from './cluster.ts';
+import { nodeStoreError } from './error-messages.ts';
 
 /** A bucket that has answered before gets so long: else it would be blamed for what the time was spent on. */
 const PROBE_MS = 250;
 const PASSING = ['timeout', 'no_cluster', 'stopped'];
 
 export interface Ready {
-  /** `member`: it votes. `client`: all seats are taken, or kept for others; it works all the same. */
-  readonly role: 'member' | 'client';
+  /** A non-voting node serves requests like any other node. */
+  readonly role: 'voter' | 'non-voter';
 }
 
 /** Called in a process of the node; `buckets` are those that it runs. Rejects as `waitForBucket`. */
@@ -39,11 +38,10 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
       await pause(env, RETRY_MS, signal);
       continue;
     }
-    const merging = mergingNodes(status).map(({ name }) => name);
-    if (isSettled(status) && !merging.includes(status.node))
-      return { role: status.members.includes(status.node) ? 'member' : 'client' };
+    if (status.isSettled)
+      return { role: status.members.includes(status.node) ? 'voter' : 'non-voter' };
     if (env.now() >= deadline) {
-      const why = status.waits.join('; ') || `${merging.join(', ')} merges`;
+      const why = status.waits.join(' ') || 'It is waiting to replace a missing member.';
       throw nodeStoreError('ready_timeout', 'not-applied', { node: status.node, why });
     }
     await pause(env, RETRY_MS, signal);

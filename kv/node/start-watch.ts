@@ -2,9 +2,9 @@
  * A start takes as long as there is to read, and as slow as the disk is: what is limited is the time of one step, so
  * that no program waits for ever for what went wrong.
  */
-import { innerOf } from '../../runtime/internal.ts';
 import type { QuorateError, Self } from '../../runtime/index.ts';
-import { LOOK_MS } from '../cluster/record/hang.ts';
+import { innerOf } from '../../runtime/internal.ts';
+import { POLL_MS } from '../storage/timeout.ts';
 import { nodeError } from './error-messages.ts';
 import type { Log } from './log-messages.ts';
 
@@ -29,8 +29,8 @@ export async function watchStart(self: Self, log?: Log): Promise<Answer | Quorat
   let sayAtMs = beganMs + SAY_MS;
   let what = 'its data directory';
   // looks are counted: the time in which the program stood still is not that of the step
-  for (let looks = 0; looks < STEP_MS / LOOK_MS;) {
-    const news = await self.receive(isNews, { timeoutMs: LOOK_MS, otherwise: null });
+  for (let looks = 0; looks < STEP_MS / POLL_MS;) {
+    const news = await self.receive(isNews, { timeoutMs: POLL_MS, otherwise: null });
     if (isAnswer(news)) return news;
     what = news ?? what;
     looks = news === null ? looks + 1 : 0;

@@ -2,37 +2,17 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
-import {
-  distChannel,
-  Exit,
-  hasCode,
-  isDown,
-  realEnv,
-  type DistReport,
-  type LocalNode,
-  type Pid,
-  type Self,
-} from '../../runtime/index.ts';
-import {
-  explainReason,
-  mayBeThreadEnd,
-  repeat,
-  runProcess,
-  sleep,
-  subscribe,
-  type EventOf,
-} from '../../runtime/internal.ts';
-import { standInName } from '../membership/view.ts';
-import { defaultDataDir } from '../storage/default-directory.ts';
-import type { ClusterStatus } from '../membership/status.ts';
+import { distChannel, Exit, hasCode, isDown, realEnv, type DistReport, type LocalNode, type Pid, type Self } from '../../runtime/index.ts';
+import { explainReason, mayBeThreadEnd, repeat, runProcess, sleep, subscribe, type EventOf } from '../../runtime/internal.ts';
 import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_STAND_IN } from '../locks/messages.ts';
+import type { ClusterStatus } from '../membership/status.ts';
+import { standInName } from '../server/bucket-names.ts';
 import { STOPPING } from '../server/cast.ts';
-import { leaveNames } from '../singletons/names-server.ts';
-import { startClusterRoot, stopClusterRoot, type LocalParts, type TreeOptions } from './cluster-tree.ts';
-import { HeldFolder } from './held-folder.ts';
 import { markInternal } from '../server/processes.ts';
+import { leaveNames } from '../singletons/names-server.ts';
+import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 
 const AGAIN_MS = 1000;
@@ -47,9 +27,7 @@ export class StoreKeeper {
   #ended: HealthReason | null = null;
   readonly #node: LocalNode;
   readonly #tree: TreeOptions;
-  readonly #parts: LocalParts;
   readonly #log: Log;
-  readonly #folder: HeldFolder | null;
   /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
   #standIns: Pid[] = [];
   #root: Pid | null = null;
@@ -65,15 +43,11 @@ export class StoreKeeper {
   /** The process that was last reported to block the system thread. */
   #blockedBy: Pid | undefined;
 
-  constructor(node: LocalNode, tree: TreeOptions, parts: LocalParts, log: Log) {
+  constructor(node: LocalNode, tree: TreeOptions, log: Log) {
     this.#node = node;
     this.#tree = tree;
-    this.#parts = parts;
     this.#log = log;
     node.afterStop(() => void (this.#isStopped = true));
-    const { dataDir } = tree.options;
-    const hasNone = dataDir === null || parts.storage !== undefined;
-    this.#folder = hasNone ? null : new HeldFolder(node, dataDir ?? defaultDataDir(node.name));
   }
 
   async start(): Promise<void> {
@@ -120,9 +94,9 @@ export class StoreKeeper {
     return this.#node.silentMs(thread) < ms ? null : { thread, blockedBy: this.#blockedBy?.toString() ?? null };
   }
 
-  onStatus({ members, clients, clusterSize, waits }: ClusterStatus): void {
+  onStatus({ members, nonVoters, clusterSize, waits }: ClusterStatus): void {
     if (this.#isGettingOn && this.#ended !== null) this.#ended = healthReason({ code: 'store_restarting', waits });
-    this.#wasAlone &&= clusterSize === 1 && [...members, ...clients].every((name) => name === this.#node.name);
+    this.#wasAlone &&= clusterSize === 1 && [...members, ...nonVoters].every((name) => name === this.#node.name);
   }
 
   /** Says so when that part of the store ends. */
@@ -168,8 +142,7 @@ export class StoreKeeper {
   }
 
   async #startRoot(tree: TreeOptions): Promise<void> {
-    const lockName = await this.#folder?.take();
-    this.#root = await startClusterRoot(this.#node, { ...tree, lockName }, this.#parts, this.#log);
+    this.#root = await startClusterRoot(this.#node, tree, this.#log);
     this.#ended = null;
     this.watch(this.#root);
   }

@@ -1,12 +1,12 @@
 /** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
-import { presentEnv } from '../../runtime/internal.ts';
 import { isAtom, isPid, type Atom, type Pid } from '../../runtime/index.ts';
+import { presentEnv } from '../../runtime/internal.ts';
 import { createPrefix, type Selector } from '../bucket/selector.ts';
-import { acceptorName } from '../membership/view.ts';
 import { findUnknownOption, StoreError } from '../errors.ts';
-import { lossOf, readHolding, type UnderLock } from './holding.ts';
 import { encodeKey, invalid, isName, type Checked } from '../key.ts';
 import type { Guard, Key } from '../paxos/messages.ts';
+import { acceptorName } from '../server/bucket-names.ts';
+import { lossOf, readHolding, type UnderLock } from './holding.ts';
 
 export interface CommonOptions {
   readonly bucket?: string | Atom;

@@ -1,11 +1,12 @@
 /** Waiting until a bucket of this node works. */
-import { hasStopped, runningScheduler } from '../../runtime/internal.ts';
 import type { Atom } from '../../runtime/index.ts';
+import { hasStopped, runningScheduler } from '../../runtime/internal.ts';
 import { isBucketHere } from '../bucket/client.ts';
-import type { OperationRequest } from '../bucket/requests.ts';
 import { readiness } from '../bucket/readiness.ts';
-import { PROBE_KEY } from '../storage/storable.ts';
+import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
+import { CLUSTER } from '../server/cast.ts';
+import { PROBE_KEY } from '../storage/storable.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
 import { asOperation, pause, refuseNoNode, RETRY_MS, runRequest } from './run-request.ts';
@@ -23,6 +24,9 @@ const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
  * Resolves when a quorum of the bucket's members has answered and this node votes, if it has a vote or one is free.
  * Without `timeoutMs` it waits indefinitely. With 0 it checks once, and gives the members half a second to answer.
  * Rejects with `timeout` (which says what the bucket waits for), `aborted`, `stopped`, `no_node` or `invalid_value`.
+ *
+ * If no cluster service has started on this node yet, it resolves as soon as the bucket's processes run. So a
+ * supervisor can start a bucket, wait for it, and then start `Cluster`.
  *
  * A rolling restart waits for `quorate.ready()` instead: another node may have got this one's seat, and still merge.
  *
@@ -43,6 +47,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
     if (signal?.aborted === true) throw aborted('not-applied');
     const state = await within(readiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(patienceMs, deadline - env.now());
+    if (state?.hasCluster === false && at.whereis(CLUSTER) === undefined) return;
     if (state?.isReady === true) {
       if (await isAnswered(name, probeMs, signal)) return;
       patienceMs = Math.min(PROBE_MS_MAX, 2 * patienceMs);

@@ -6,14 +6,14 @@
  * `acceptors` are those in reach. A phase needs more than half of all that were started together; what they hold
  * decides, not who calls. Acceptors can be served on ports too (`servers.ts`).
  */
-import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../paxos/acceptor.ts';
+import { StoreError } from '../errors.ts';
+import { encodeKey } from '../key.ts';
+import { Acceptor, createAcceptor, stepAcceptor, type AcceptorEffect } from '../paxos/acceptor.ts';
 import { isLower, isZero, maxBallot, ZERO } from '../paxos/ballot.ts';
 import { EMPTY, makeCell } from '../paxos/change.ts';
+import { Accepted, Ballot, Nack, Promised, type Cell, type Config, type Entry, type RegisterRequest } from '../paxos/messages.ts';
 import { choice, quorumSize } from '../paxos/quorum.ts';
 import { adopt } from '../paxos/transfer.ts';
-import type { Accepted, Ballot, Cell, Config, Entry, Nack, Promised, RegisterRequest } from '../paxos/messages.ts';
-import { encodeKey } from '../key.ts';
-import { StoreError } from '../errors.ts';
 
 export type { Acceptor, Accepted, Ballot, Nack, Promised };
 
@@ -50,21 +50,11 @@ const ANSWERS: readonly string[] = ['promise', 'accepted', 'nack'];
 export function startAcceptors(count: number): Acceptor[] {
   if (!Number.isInteger(count) || count < 1)
     throw refused(`cannot start ${count} acceptors: give a whole number from 1`);
-  const M = Array.from({ length: count }, (_, i) => ({ name: `acceptor${i + 1}`, id: `${i + 1}`, boot: 1 }));
-  const r = count - quorumSize(count) + 1;
-  const config: Config = {
-    cluster: 'roles',
-    epoch: 1,
-    seats: count,
-    members: M,
-    mergeSize: r,
-    uniform: true,
-    mergeAll: false,
-    prev: null,
-  };
-  return M.map((me) => {
+  const members = Array.from({ length: count }, (_, i) => ({ name: `acceptor${i + 1}`, id: `${i + 1}` }));
+  const config: Config = { cluster: 'roles', epoch: 1, size: count, members, syncEpoch: 1, resetEpoch: 0, prev: null };
+  return members.map((me) => {
     const acceptor = createAcceptor(me, false);
-    adopt(acceptor, config);
+    adopt(acceptor, config, 1);
     return acceptor;
   });
 }

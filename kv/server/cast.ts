@@ -2,7 +2,7 @@
 import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
 import { GEN_CAST, nameAtom, nobodyOf, tuple2, type Scheduler } from '../../runtime/internal.ts';
 
-/** The registered process that speaks for a node's boot record. */
+/** The registered name of the cluster service. */
 export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
 /** Registered when the node begins to stop: all threads see it at once. */
 export const STOPPING = 'Paxtor.Stopping';
@@ -12,12 +12,8 @@ export const STORE_LOG_CODES = [
   'bucket_error',
   'bucket_info',
   'cluster_error',
-  'cluster_info',
-  'cluster_waiting',
-  'data_lost',
   'lock_error',
   'lock_info',
-  'memory_reset',
   'schedule_error',
   'schedule_info',
   'singleton_error',

@@ -2,19 +2,9 @@
  * A server of the store. A malformed message must not crash it, so calls and casts are checked against `asks` and
  * `tells` before they are handled. Each server decodes its other messages strictly in `handleInfo`.
  */
-import { Exit, hasCode } from '../../runtime/index.ts';
+import { Exit } from '../../runtime/index.ts';
 import { innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
-import {
-  GenServer,
-  Next,
-  type AnyCall,
-  type CallResult,
-  type CastResult,
-  type From,
-  type InitResult,
-  type MaybePromise,
-  type RequestOf,
-} from '../../supervisors/index.ts';
+import { GenServer, Next, type AnyCall, type CallResult, type CastResult, type From, type InitResult, type MaybePromise, type RequestOf } from '../../supervisors/index.ts';
 import { StateError } from '../errors.ts';
 import { tellTrouble } from './cast.ts';
 import { markInternal } from './processes.ts';
@@ -22,8 +12,6 @@ import type { Shape } from './shape.ts';
 
 /** The reply to a malformed call. */
 export const REFUSED: unknown = tuple2(nameAtom('error'), nameAtom('badarg'));
-
-const REFUSALS: readonly string[] = ['kept_on_disk', 'no_data_dir'];
 
 export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArgs> extends GenServer<
   State,
@@ -79,6 +67,6 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
 
 /** What is for the operator to mend is no crash: the start fails with its words, and without a report. */
 function refuseStart(error: unknown): InitResult<never> {
-  if (!(error instanceof StateError) && !REFUSALS.some((code) => hasCode(error, code))) throw error;
+  if (!(error instanceof StateError)) throw error;
   return Next.fail(tuple2(Exit.shutdown, error));
 }

@@ -1,7 +1,7 @@
 /** Where nodes keep what they remember. */
 import { homedir, userInfo } from 'node:os';
 import { isAbsolute, join } from 'node:path';
-import { StateError } from '../errors.ts';
+import { storageError } from './error-messages.ts';
 
 /**
  * `$XDG_STATE_HOME/quorate`, or `~/.local/state/quorate`; what is empty or relative counts as not set.
@@ -17,8 +17,7 @@ function home(): string {
   try {
     return isAbsolute(homedir()) ? homedir() : userInfo().homedir;
   } catch (cause) {
-    const remedy = 'give one by dataDir or QUORATE_DATA_DIR, to the command by --data-dir, or set XDG_STATE_HOME';
-    throw new StateError('state_unusable', `this user has no home for a data directory: ${remedy}`, { cause });
+    throw storageError('no_home_directory', {}, cause);
   }
 }
 

@@ -4,12 +4,10 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import type { Env, Folder, TimerHandle } from '../../runtime/index.ts';
-import type { RecordStorage } from '../cluster/record/record-storage.ts';
-import type { BootRecord } from '../cluster/record/record.ts';
-import { FaultyDisk } from './faulty-disk.ts';
-import { Random } from './random.ts';
 import type { Clockwork } from './clockwork.ts';
+import { FaultyDisk } from './faulty-disk.ts';
 import type { Journal } from './journal.ts';
+import { Random } from './random.ts';
 
 /** So many random bytes are a nonce, whose value decides nothing: it is drawn apart, and moves no other draw. */
 const SECRET_BYTES = 32;

@@ -4,14 +4,13 @@
  * itself: the simulations of this repository run broken ones in it.
  */
 import type { Exit } from '../../runtime/index.ts';
-import type { BootRecord } from '../cluster/record/record.ts';
 import type { QuorateOptions } from '../node/quorate-options.ts';
 import type { Quorate, startQuorate } from '../node/quorate.ts';
 import { Clockwork } from './clockwork.ts';
 import { Journal } from './journal.ts';
 import { Life, type Machine } from './life.ts';
-import { SimulatedNetwork } from './simulated-network.ts';
 import { Random } from './random.ts';
+import { SimulatedNetwork } from './simulated-network.ts';
 
 /** After that long a program is started again that could not start because the disk was full, or hung. */
 const START_AGAIN_MS = 300;

@@ -1,6 +1,6 @@
 /** A watch's subscription to a learner: the one on this node if it votes, and otherwise that of another member. */
-import { innerOf, nameAtom, refuseNextTurn, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { isDown, isTuple, type Pid, type Ref, type RemoteName, type Self } from '../../runtime/index.ts';
+import { innerOf, nameAtom, refuseNextTurn, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { isBucketHere } from '../bucket/client.ts';
 import { isLearnedTerm } from '../bucket/learner/feed-terms.ts';
@@ -8,9 +8,8 @@ import { LearnerServer, type Feeding } from '../bucket/learner/learner-server.ts
 import { ProposerServer } from '../bucket/proposer/proposer-server.ts';
 import { readiness } from '../bucket/readiness.ts';
 import type { Selector } from '../bucket/selector.ts';
-import { learnerName, proposerName } from '../membership/view.ts';
 import { noBucket } from '../errors.ts';
-import { sameMember } from '../paxos/quorum.ts';
+import { learnerName, proposerName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
 
 const CALL_MS = 1000;
@@ -137,9 +136,7 @@ export class Subscription {
   async #members(): Promise<string[]> {
     const proposer = nameAtom(proposerName(this.#plan.bucket));
     const view = await orNull(ProposerServer.call(proposer, { kind: 'view' }, { self: this.#self }));
-    const members = view?.configs.at(-1)?.members ?? [];
-    const present = members.filter((m) => view?.present.some((p) => sameMember(p, m)) === true);
-    const names = present.map(({ name }) => name).filter((name) => name !== this.#self.node);
+    const names = (view?.present ?? []).map(({ name }) => name).filter((name) => name !== this.#self.node);
     const from = Math.floor(this.#at.env.random() * names.length);
     return [...names.slice(from), ...names.slice(0, from)];
   }

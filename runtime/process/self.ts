@@ -80,7 +80,7 @@ export interface SpawnOptions {
  * On a node with a name both leave thread 1 to the connections and the store, unless it is the only worker thread.
  * Code that may end its thread or hold it up is best spawned `isolated`.
  */
-export type Placement = number | 'caller' | 'roundRobin' | 'leastLoaded';
+export type Placement = number | 'caller' | 'system' | 'roundRobin' | 'leastLoaded';
 
 export interface PlacedSpawnOptions {
   readonly link?: boolean;

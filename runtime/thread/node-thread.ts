@@ -279,6 +279,7 @@ export class NodeThread implements Outside {
     this.#options.catchUp?.();
     if (typeof placement === 'number') return placement;
     if (placement === 'caller' || this.#options.workers === 0) return this.scheduler.thread;
+    if (placement === 'system') return this.#options.systemThread;
     return placement === 'roundRobin' ? this.#placer.roundRobin() : this.#placer.leastLoaded();
   }
 

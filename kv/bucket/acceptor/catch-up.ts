@@ -6,15 +6,15 @@
 import { hasCode, type RemoteName, type Self } from '../../../runtime/index.ts';
 import { innerOf, messageOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { CallError, GenServer } from '../../../supervisors/index.ts';
-import { acceptorName } from '../../membership/view.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
-import { quorumSize } from '../../paxos/quorum.ts';
+import { transferQuorum } from '../../paxos/transfer.ts';
+import { acceptorName } from '../../server/bucket-names.ts';
 import { tellTrouble } from '../../server/cast.ts';
+import { SHARDS } from '../../storage/keys/shards.ts';
+import type { StoredAcceptor } from '../../storage/table.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
-import type { KeyTable } from '../../storage/keys/key-table.ts';
-import { SHARDS } from '../../storage/keys/snapshot.ts';
 
 const ANSWER_MS = 5000;
 /** Before a member that does not answer is asked again: it may be starting, too. */
@@ -23,7 +23,7 @@ const AGAIN_MS = 2000;
 const PAUSE_MS = 5;
 
 export interface Missing {
-  readonly keys: KeyTable;
+  readonly acceptor: StoredAcceptor;
   /** The member has ended, or begins anew with this. */
   readonly isOver: () => boolean;
   /** Others accepted it at that ballot. */
@@ -31,23 +31,21 @@ export interface Missing {
 }
 
 /** The process. It ends when enough others were looked through: what was chosen without this member is at one. */
-export function catchUp(bucket: string, config: Config, missing: Missing): (self: Self) => unknown {
-  return (self) => askEnough(self, bucket, config, missing);
+export function catchUp(bucket: string, missing: Missing): (self: Self) => unknown {
+  return (self) => askEnough(self, bucket, missing);
 }
 
-async function askEnough(self: Self, bucket: string, { seats, members }: Config, missing: Missing): Promise<void> {
-  let waiting = members.map(({ name }) => name).filter((name) => name !== self.node);
-  // those who chose it are a quorum, without this member
-  let left = waiting.length - quorumSize(seats) + 1;
-  while (left > 0 && waiting.length > 0 && !missing.isOver()) {
-    const again: NodeName[] = [];
-    for (const name of waiting) {
+async function askEnough(self: Self, bucket: string, missing: Missing): Promise<void> {
+  const done = new Set<NodeName>([self.node]);
+  while (!missing.isOver()) {
+    // The members may change meanwhile.
+    const config = missing.acceptor.config as Config;
+    for (const { name } of config.members) {
+      if (done.size >= transferQuorum(config)) return;
       const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
-      if (left > 0 && (await lookThrough(self, acceptor, missing))) left -= 1;
-      else again.push(name);
+      if (!done.has(name) && (await lookThrough(self, acceptor, missing))) done.add(name);
     }
-    waiting = again;
-    if (left > 0) await self.receive({ timeoutMs: AGAIN_MS, otherwise: null });
+    await self.receive({ timeoutMs: AGAIN_MS, otherwise: null });
   }
 }
 
@@ -61,7 +59,7 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
       const { next, entries } = readPart(answer, from);
       for (const [i, [key, theirs]] of entries.entries()) {
         if ((i + 1) % ENTRIES_A_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
-        if (isBehind(missing.keys.peek(key), theirs)) missing.fetch(key, theirs.acceptedAt);
+        if (isBehind(missing.acceptor.keys.peek(key), theirs)) missing.fetch(key, theirs.acceptedAt);
       }
       from = next;
       await self.receive({ timeoutMs: PAUSE_MS, otherwise: null });

@@ -3,25 +3,16 @@
  * sees is filed as this acceptor's own observation; the erase is asked of the upkeep, and again by a slow sweep while
  * the key is still there. It holds nothing that cannot be made again from the table.
  */
+import { isDown, isNodeDown, isPid, type Atom, type Env, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
 import { nameAtom, SteadyMap } from '../../../runtime/internal.ts';
-import {
-  isDown,
-  isNodeDown,
-  isPid,
-  type Atom,
-  type Env,
-  type Ref,
-  type Self,
-  type TimerHandle,
-} from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
+import { isName } from '../../key.ts';
 import { describeBallot, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
-import { isName } from '../../key.ts';
-import { BoundKeys } from './bound-keys.ts';
 import type { KeyTable } from '../../storage/keys/key-table.ts';
+import { BoundKeys } from './bound-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
 import { Overdue } from './overdue.ts';
 import type { Witness } from './witness.ts';
@@ -156,14 +147,10 @@ export class LifetimeWatch {
     this.#followClock();
   }
 
-  /** The table was emptied. */
-  clear(): void {
-    for (const all of [this.#pids, this.#nodes, this.#times, this.#others, this.#over, this.#masses]) all.clear();
-  }
-
   close(): void {
     this.#times.clear();
     this.#masses.clear();
+    if (!this.#self.signal.aborted) for (const monitored of [this.#pids, this.#nodes]) monitored.clear();
   }
 
   get #table(): KeyTable {

@@ -4,25 +4,17 @@
  * only when its own clock must have told it long ago to stop. What is heard is the node's lock server: the next one
  * knows nothing of its tickets, and does not speak for them.
  */
-import {
-  Exit,
-  isDown,
-  isPid,
-  type Down,
-  type Pid,
-  type Ref,
-  type Self,
-  type TimerHandle,
-} from '../../../runtime/index.ts';
+import { Exit, isDown, isPid, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { AcceptorEffect } from '../../paxos/acceptor.ts';
 import { sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { observe } from '../../paxos/lifetimes.ts';
 import { indexOfLife } from '../../paxos/lives.ts';
-import type { Ballot, Cell, Config, Key, Ticket } from '../../paxos/messages.ts';
+import type { Ballot, Cell, Key, Ticket } from '../../paxos/messages.ts';
 import { ticketsOf } from '../../paxos/tickets.ts';
-import type { Needs } from '../context.ts';
+import type { Storage } from '../../storage/storage.ts';
+import type { Table } from '../../storage/table.ts';
 import type { Witness } from './witness.ts';
 
 /** How often silence is looked for. A longer time between two looks was this thread's own standstill. */
@@ -67,7 +59,11 @@ interface Peer {
   readonly unwatched: Set<Owner>;
 }
 
-type Shared = Needs<'env' | 'table'>;
+interface Shared {
+  readonly env: Env;
+  readonly storage: Storage;
+  readonly table: Table;
+}
 
 export class TicketWatch {
   readonly #shared: Shared;
@@ -81,14 +77,13 @@ export class TicketWatch {
   #clockMs = 0;
   #lookedMs: number;
   #timer: TimerHandle | null = null;
-  /** The newest configuration that went on with what was left, and since when it is known here. */
-  #forced = { epoch: 0, sinceMs: 0 };
+  readonly #startedMs: number;
 
   constructor(shared: Shared, self: Self, witness: Witness) {
     this.#shared = shared;
     this.#self = self;
     this.#witness = witness;
-    this.#lookedMs = shared.env.now();
+    this.#startedMs = this.#lookedMs = shared.env.now();
   }
 
   /** Is the key a lock, or was it one before this cell? */
@@ -162,20 +157,6 @@ export class TicketWatch {
     return this.#shared.table.doubts.get(placeOf(from))?.lives ?? [];
   }
 
-  /** What was left may have tickets that were given back long ago: no beat speaks for those from before (10.11). */
-  onConfigs(configs: readonly Config[]): void {
-    const epoch = configs.findLast(({ forced }) => forced === true)?.epoch ?? 0;
-    if (epoch > this.#forced.epoch) this.#forced = { epoch, sinceMs: this.#shared.env.now() };
-  }
-
-  /** Those who were too few to give a holder up may be a quorum of fewer seats, which it knows nothing of (10.13). */
-  onShrunk(): void {
-    this.#tick();
-    for (const { tickets, hasEnded } of this.#owners.values())
-      if (!hasEnded)
-        for (const one of tickets) Object.assign(one, { isOver: false, isDisputed: false, sinceMs: this.#clockMs });
-  }
-
   /** Repeats erases that did not go through. */
   sweep(upkeep: { willErase(key: Key): boolean }): void {
     this.#witness.turns.sweep(this.#byKey, this.#byKey.values(), (watched) => {
@@ -197,18 +178,15 @@ export class TicketWatch {
     for (const [at, { atMs }] of doubts) if (nowMs - atMs > FORGET_NODE_MS && !places.has(at)) doubts.delete(at);
   }
 
-  /** The table was emptied. */
-  clear(): void {
-    for (const watched of this.#byKey.values()) for (const one of watched) this.#end(one);
-    this.#byKey.clear();
-  }
-
   close(): void {
     this.#timer?.cancel();
+    if (!this.#self.signal.aborted) for (const owner of [...this.#owners.values()]) this.#forget(owner);
   }
 
+  /** A reset may bring back tickets that were released long ago, and no heartbeat speaks for those (10.11). */
   #isFormer({ life, takeoverMs }: Ticket): boolean {
-    return life.epoch < this.#forced.epoch && this.#shared.env.now() - this.#forced.sinceMs >= takeoverMs;
+    const resetEpoch = this.#witness.core.config?.resetEpoch ?? 0;
+    return life.epoch < resetEpoch && this.#shared.env.now() - this.#startedMs >= takeoverMs;
   }
 
   #begin(key: Key, ticket: Ticket): Watched {
@@ -311,13 +289,10 @@ export class TicketWatch {
     const { key, ticket, isOver } = watched;
     watched.isOver = true;
     if (isLost && !isOver) {
-      const { doubts, disk } = this.#shared.table;
-      const at = placeOf(ticket.pid);
-      const known = doubts.get(at) ?? { lives: [], atMs: 0 };
-      known.lives.push(ticket.life);
-      known.atMs = this.#shared.env.now();
-      doubts.set(at, known);
-      disk?.record({ kind: 'doubt', node: at, life: ticket.life });
+      const { env, storage, table } = this.#shared;
+      const node = placeOf(ticket.pid);
+      table.addDoubt(node, ticket.life, env.now());
+      storage.record(table, { kind: 'doubt', node, life: ticket.life });
     }
     this.#witness.effects.push({ kind: 'eraseSoon', key, life: ticket.life });
   }

@@ -14,12 +14,12 @@ import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { eraseDelayMs, rankOf } from '../../paxos/lifetimes.ts';
-import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
+import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
+import type { Storage } from '../../storage/storage.ts';
+import type { LocalUpkeep, Needs } from '../context.ts';
 import { ABSENT, type Settle, type Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
-import type { LocalUpkeep, Needs } from '../context.ts';
-import { troubleOf } from '../table.ts';
 
 const AT_ONCE = 192;
 /** A fetch has its value written again by all members: so much of that is under way, as far as can be foreseen. */
@@ -48,10 +48,11 @@ type Chore =
   /** Others accepted it at that ballot while this member could not. */
   | { readonly kind: 'fetch'; readonly key: Key; readonly acceptedAt: Ballot };
 
-type Shared = Needs<'env' | 'sweepTimes' | 'proposer' | 'locks' | 'table'>;
+type Shared = Needs<'env' | 'sweepTimes' | 'proposer' | 'locks'>;
 
 export class Upkeep implements LocalUpkeep {
   readonly #shared: Shared;
+  readonly #storage: Storage;
   readonly #acceptor: Acceptor;
   readonly #sweep: Sweep;
   readonly #onGaveUp: (key: Key) => void;
@@ -77,9 +78,10 @@ export class Upkeep implements LocalUpkeep {
   #isClosed = false;
 
   /** `onGaveUp`: an erase of the key has found too few observations. */
-  constructor(shared: Shared, acceptor: Acceptor, onGaveUp: (key: Key) => void) {
+  constructor(shared: Shared, storage: Storage, acceptor: Acceptor, onGaveUp: (key: Key) => void) {
     this.#onGaveUp = onGaveUp;
     this.#shared = shared;
+    this.#storage = storage;
     this.#acceptor = acceptor;
     this.#sweep = new Sweep(shared, acceptor, {
       collect: (key, acceptedAt) => this.#want({ kind: 'collect', key, acceptedAt }, this.#rankDelayMs(key)),
@@ -249,9 +251,8 @@ export class Upkeep implements LocalUpkeep {
     const fitting = FETCH_BYTES / valueBytes(settled.cell);
     this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
     // the others are a quorum without this member: at their pace a slower disk here would fall ever further behind
-    const { disk } = this.#shared.table;
-    if (disk === null || disk.waitingBytes < FETCH_BYTES) this.#fetchNext();
-    else disk.whenSynced(this.#fetchNext);
+    if (this.#storage.pendingBytes < FETCH_BYTES) this.#fetchNext();
+    else this.#storage.whenSynced(this.#fetchNext);
   }
 
   readonly #fetchNext = (): void => {
@@ -261,11 +262,7 @@ export class Upkeep implements LocalUpkeep {
 
   #isNeeded(chore: Chore): boolean {
     const entry = this.#acceptor.keys.get(chore.key);
-    if (chore.kind === 'fetch') {
-      // who cannot write would not take it, and catches up when he can
-      const canTake = troubleOf(this.#shared.table) === null;
-      return canTake && (entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt));
-    }
+    if (chore.kind === 'fetch') return entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt);
     if (entry === undefined) return false; // forgotten meanwhile
     switch (chore.kind) {
       case 'erase':

@@ -1,21 +1,12 @@
 /** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
-import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
 import type { Self } from '../../../runtime/index.ts';
-import { acceptorName } from '../../membership/view.ts';
+import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
+import { acceptorName } from '../../server/bucket-names.ts';
 import type { Needs } from '../context.ts';
-import {
-  createTicket,
-  HINTS_MAX,
-  pushRequest,
-  REQUESTS_MAX,
-  requestTerm,
-  sealOf,
-  type FarMember,
-  type ReplyBatch,
-} from '../wire.ts';
+import { createTicket, HINTS_MAX, pushRequest, REQUESTS_MAX, requestTerm, sealOf, type FarMember, type ReplyBatch } from '../wire.ts';
 
-interface Member extends FarMember {
+interface Recipient extends FarMember {
   readonly place: number;
 }
 
@@ -25,7 +16,7 @@ export class Batches {
   readonly #epoch: number;
   readonly #proposer: number;
   /** Without the node's own, which is called directly. */
-  readonly #members: readonly Member[];
+  readonly #members: readonly Recipient[];
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
   /** Whom that is for, a bit for each place. */
   #places = 0;

@@ -5,20 +5,20 @@
 import { KeyMap } from '../../key-map.ts';
 import { hasQuorum } from '../../paxos/attempt.ts';
 import { isLower } from '../../paxos/ballot.ts';
-import { quorumSize } from '../../paxos/quorum.ts';
+import type { Key } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { Proposer } from '../../paxos/proposer-state.ts';
-import type { Key } from '../../paxos/messages.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
 import type { Needs } from '../context.ts';
 
 export class Overtaken {
-  readonly #shared: Needs<'table'>;
+  readonly #shared: Needs<'acceptor'>;
   readonly #core: Proposer;
   readonly #operations: Map<Key, Operation> = new KeyMap();
   /** Each only once: the core may put it off again without an attempt, and the two would go round in one turn. */
   readonly #woken: WeakSet<Operation> = new WeakSet();
 
-  constructor(shared: Needs<'table'>, core: Proposer) {
+  constructor(shared: Needs<'acceptor'>, core: Proposer) {
     this.#shared = shared;
     this.#core = core;
   }
@@ -45,7 +45,7 @@ export class Overtaken {
    * might overtake it on its way to the others.
    */
   #isDecided({ key, ballot }: Operation): boolean {
-    const own = this.#shared.table.core?.keys.get(key);
+    const own = this.#shared.acceptor?.core.keys.get(key);
     if (own === undefined || own.fast || !isLower(ballot, own.acceptedAt)) return false;
     return own.chosen || quorumSize(this.#core.config?.size ?? 0) <= 2;
   }

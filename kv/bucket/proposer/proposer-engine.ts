@@ -8,37 +8,27 @@
  */
 import type { Self, TimerHandle } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
+import { maskOf, type BucketView } from '../../membership/view.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
 import { GAVE_UP } from '../../paxos/decide.ts';
+import type { Chosen, Forget, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { Operation } from '../../paxos/operation.ts';
+import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
+import { cancelOperation, createProposer, startOperation, stepClock, stepConfig, stepConnected, stepReply, stepTime } from '../../paxos/proposer.ts';
 import { sameMember } from '../../paxos/quorum.ts';
 import { STEPS_MAX } from '../../paxos/tickets.ts';
-import type { Operation } from '../../paxos/operation.ts';
-import {
-  cancelOperation,
-  createProposer,
-  startOperation,
-  stepClock,
-  stepConfig,
-  stepConnected,
-  stepReply,
-  stepTime,
-} from '../../paxos/proposer.ts';
-import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
-import type { Chosen, Forget, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { castTo, CLUSTER } from '../../server/cast.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
+import type { LocalProposer, Needs } from '../context.ts';
+import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
+import { readReplies, type ReplyBatch } from '../wire.ts';
 import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
 import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
 import { stepTimely } from './late-promises.ts';
+import { OperationCounts } from './operation-counts.ts';
 import { Overtaken } from './overtaken.ts';
 import { hurryRefused, Patience, quietMs } from './patience.ts';
-import { OperationCounts } from './operation-counts.ts';
-import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
-import type { LocalProposer, Needs } from '../context.ts';
-import { maskOf, type BucketView } from '../../membership/view.ts';
-import { readReplies, type ReplyBatch } from '../wire.ts';
 
 const TICK_MS = 2;
 /**
@@ -52,7 +42,7 @@ const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
 
-type Shared = Needs<'bucket' | 'env' | 'table' | 'acceptor' | 'foreign' | 'locks'>;
+type Shared = Needs<'bucket' | 'env' | 'acceptor' | 'foreign' | 'locks'>;
 
 export class ProposerEngine implements LocalProposer {
   readonly core: Proposer;
@@ -66,7 +56,7 @@ export class ProposerEngine implements LocalProposer {
   readonly #contenders: Contenders = new Contenders();
   readonly #admission: Admission = new Admission(
     () => this.hasQuorum(),
-    () => (this.#ownPlace < 0 ? null : this.#shared.table.core),
+    () => this.#shared.acceptor?.core ?? null,
   );
   readonly #patience: Patience = new Patience();
   #isPumping = false;
@@ -140,9 +130,8 @@ export class ProposerEngine implements LocalProposer {
 
   onView(view: BucketView): void {
     this.view = view;
-    const config = view.configs.at(-1) ?? null;
+    const { config } = view;
     if (config === null) return;
-    // after a restart of the cluster's process the view may come before this node's boot is known to it
     this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameMember(m, view.me));
     const connected = maskOf(config, view);
     const now = this.#look();
@@ -225,7 +214,7 @@ export class ProposerEngine implements LocalProposer {
    */
   #begin(operation: Operation): void {
     const { core } = this;
-    const own = this.#shared.table.core;
+    const own = this.#shared.acceptor?.core ?? null;
     if (own !== null) {
       if (own.clock > core.clock) core.clock = own.clock;
       const next = core.cache.get(operation.key)?.next;
@@ -276,7 +265,8 @@ export class ProposerEngine implements LocalProposer {
       case 'litter':
         return this.#shared.acceptor?.upkeep.collectLater(effect.key);
       case 'adopt':
-        return castTo(this.#self, CLUSTER, { kind: 'learned', bucket: this.#shared.bucket, config: effect.config });
+        // The cluster service gets the configuration from the same node, and sends a new view.
+        return;
     }
   }
 

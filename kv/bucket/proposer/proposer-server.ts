@@ -2,39 +2,30 @@
  * The process `<bucket>.Proposer`: runs operations for callers on this node. A proposer that restarts has a new number,
  * so none of its ballots repeats; what it had running rejects.
  */
-import {
-  GenServer,
-  Next,
-  type Call,
-  type CallResult,
-  type CastResult,
-  type From,
-  type InitResult,
-  type RequestOf,
-} from '../../../supervisors/index.ts';
-import { innerOf } from '../../../runtime/internal.ts';
 import { Exit, tuple } from '../../../runtime/index.ts';
-import { isViewCast } from '../../cluster/messages/call-shapes.ts';
-import type { BucketView, ViewCast } from '../../membership/view.ts';
+import { innerOf } from '../../../runtime/internal.ts';
+import { GenServer, Next, type Call, type CallResult, type CastResult, type From, type InitResult, type RequestOf } from '../../../supervisors/index.ts';
+import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { castTo, CLUSTER, takeOrDrop, tellTrouble } from '../../server/cast.ts';
 import { isFlag, isText, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { Attachment } from '../attach.ts';
-import { KeyTable } from '../../storage/keys/key-table.ts';
-import { ClientService } from './client-service.ts';
+import { takePart, type BucketContext, type LocalProposer, type Names } from '../context.ts';
 import { dropLocal, keepLocal } from '../local.ts';
-import type { OperationCount } from './operation-counts.ts';
-import { ProposerEngine } from './proposer-engine.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { isSelector, type Selector } from '../selector.ts';
-import { takePart, type BucketContext, type LocalProposer, type Names } from '../context.ts';
 import { readReplyTerm } from '../wire.ts';
+import { ClientService } from './client-service.ts';
+import type { OperationCount } from './operation-counts.ts';
+import { ProposerEngine } from './proposer-engine.ts';
 
 export interface Readiness {
   /** A quorum of the bucket's members is connected, and this node's member votes, if it has one or gets one. */
   readonly isReady: boolean;
   readonly waits: string | null;
+  /** False until a cluster service has started on this node. */
+  readonly hasCluster: boolean;
   /** Its members are no nodes. */
   readonly isForeign?: boolean;
 }
@@ -80,8 +71,8 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
     this.#engine = new ProposerEngine(shared, self);
     let proposer: LocalProposer = this.#engine;
     if (shared.foreign === null) {
-      this.#attachment = new Attachment(self, shared.bucket);
-      this.#engine.onView(await this.#attachment.attach());
+      this.#attachment = new Attachment(self, shared, (view) => this.#engine.onView(view));
+      await this.#attachment.attach();
     } else {
       const opened = await shared.foreign.open(this.#engine, (view) => this.#engine.onView(view), {
         say: (level, text) =>
@@ -115,6 +106,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
           {
             isReady: this.#engine.hasQuorum() && this.#engine.view?.isSettled === true,
             waits: this.#engine.view?.waits ?? null,
+            hasCluster: this.#engine.view !== null || foreign !== null,
             isForeign: this.#engine.view?.isForeign === true,
           },
           null,
@@ -133,13 +125,12 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   }
 
   protected override onCast(message: ViewCast): CastResult<null> {
-    this.#engine.onView(message.view);
+    this.#attachment?.onView(message.view);
     return Next.noreply(null);
   }
 
-  override handleInfo(message: unknown): CastResult<null> | Promise<CastResult<null>> {
-    if (this.#attachment?.isOurs(message) === true) return this.#attachAgain();
-    else takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
+  override handleInfo(message: unknown): CastResult<null> {
+    if (this.#attachment?.onMessage(message) !== true) takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
     return Next.noreply(null);
   }
 
@@ -158,18 +149,12 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   }
 
   #metrics(): ProposerMetrics {
-    const keys = this.#shared.table.core?.keys;
+    const keys = this.#shared.acceptor?.core.keys;
     return {
       operations: this.#engine.counts.list(),
       roundTripMs: this.#engine.core.roundTripMs,
       keys: keys?.size ?? 0,
-      tombstones: keys instanceof KeyTable ? keys.tombstones : 0,
+      tombstones: keys?.tombstones ?? 0,
     };
-  }
-
-  async #attachAgain(): Promise<CastResult<null>> {
-    const view = await this.#attachment?.attachAgain();
-    if (view) this.#engine.onView(view);
-    return Next.noreply(null);
   }
 }

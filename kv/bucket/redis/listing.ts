@@ -8,12 +8,12 @@ import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Config, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { countBits } from '../../paxos/operation.ts';
 import { choice, quorumSize } from '../../paxos/quorum.ts';
+import { SHARDS } from '../../storage/keys/shards.ts';
+import type { Names } from '../context.ts';
 import { isDisputed, writePart } from '../listing.ts';
 import { commonPart, selectsOf, type Selector } from '../selector.ts';
-import type { Names } from '../context.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
-import { SHARDS } from '../../storage/keys/snapshot.ts';
 import { epochText, readHeadText, readUntilText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
@@ -23,7 +23,7 @@ export type Holders = readonly (RedisServer | undefined)[];
 
 /** `after`: what the page before said, `''` for the first one. Null: too few servers answer. */
 export async function namesAfter(
-  { epoch, seats, members }: Config,
+  { epoch, size, members }: Config,
   holders: Holders,
   selector: Selector | null,
   after: string,
@@ -41,7 +41,7 @@ export async function namesAfter(
     const keys = (page[1] as readonly string[]).map((field) => field.slice(1)).filter(selects);
     const next = page[2] as string;
     const passed = next === '0' ? done | (1 << place) : done;
-    return { keys, next: countBits(passed) > seats - quorumSize(seats) ? null : `${place} ${passed} ${next}` };
+    return { keys, next: countBits(passed) > size - quorumSize(size) ? null : `${place} ${passed} ${next}` };
   }
   return null;
 }

@@ -5,27 +5,26 @@
  */
 import { QuorateError, type Env, type TimerHandle } from '../../../runtime/index.ts';
 import { plainText, sleep } from '../../../runtime/internal.ts';
-import { SHARDS } from '../../storage/keys/snapshot.ts';
-import { SWEEP_TIMES, type SweepTimes } from '../table.ts';
 import type { BucketView } from '../../membership/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import type { Config, Key, MemberId, RegisterRequest } from '../../paxos/messages.ts';
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import type { ForeignLog, ForeignMembers, LocalProposer, Names } from '../context.ts';
+import { SHARDS } from '../../storage/keys/shards.ts';
+import { SWEEP_TIMES, type ForeignLog, type ForeignMembers, type LocalProposer, type Names, type SweepTimes } from '../context.ts';
 import { writePart } from '../listing.ts';
 import type { Selector } from '../selector.ts';
 import { besideOf, RedisServer, type RedisClient } from './client.ts';
-import type { Reply } from './replies.ts';
 import { LastingTrouble } from './lasting-trouble.ts';
-import { Lives } from './lives.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';
+import { Lives } from './lives.ts';
 import { mergeInto, readHeld, type Source } from './merging.ts';
-import { StepQueue, type Listener } from './step-queue.ts';
 import { isOutdated, newestSeen, planStep, type Step } from './plan.ts';
+import type { Reply } from './replies.ts';
 import { OWN } from './scripts.ts';
-import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
+import { StepQueue, type Listener } from './step-queue.ts';
 import { ballotText, configText, countText, epochText, idsOf, nextConfig, readConfigText } from './texts.ts';
+import { outcomeOf, RedisUpkeep, type Swept } from './upkeep.ts';
 import { explainGoingOn, explainLeftAlone, troublesOf, waitsOf } from './words.ts';
 
 /** How often the servers are looked at while all is well, and after something was not. */
@@ -275,9 +274,9 @@ export class RedisMembers implements ForeignMembers {
     this.#onView({
       bucket: this.#bucket,
       me: null,
-      configs: config === null ? [] : [config],
+      config,
       present,
-      renew: null,
+      revision: 0,
       isSettled: true,
       isForeign: true,
       waits: this.waits === null ? null : `it waits for ${this.waits}`,

@@ -3,12 +3,12 @@
  * hold, page by page, and writes for each key what they allow. Nothing is forgotten meanwhile, since that takes all
  * members; what is decided meanwhile is decided by the others.
  */
-import { createAcceptor, setConfig, type SealedState } from '../../paxos/acceptor.ts';
+import { createAcceptor } from '../../paxos/acceptor.ts';
 import type { Config, KeyedEntry } from '../../paxos/messages.ts';
-import { merge } from '../../paxos/transfer.ts';
+import { merge, transferQuorum, type SourceState } from '../../paxos/transfer.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
-import { entryText, epochText, readBallotText, readEntryText, readRoundText } from './texts.ts';
+import { entryText, epochText, readBallotText, readEntryText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
 const SOURCE_LOST = 'a server that others merge from was lost';
@@ -30,10 +30,10 @@ export async function mergeInto(
 ): Promise<boolean> {
   const epoch = epochText(config.epoch);
   const sound = all.filter(({ server }) => server.nonsense === null);
-  const sources = sound.length >= config.mergeSize ? sound : all;
+  const sources = sound.length >= transferQuorum(config) ? sound : all;
   const first = await Promise.all(sources.map(({ server, id }) => server.ask('some', id, epoch)));
-  const able = sources.filter((_, i) => isSource(first[i] as Reply, epoch)).slice(0, config.mergeSize);
-  if (able.length < config.mergeSize) return false;
+  const able = sources.filter((_, i) => isSource(first[i] as Reply, epoch)).slice(0, transferQuorum(config));
+  if (able.length < transferQuorum(config)) return false;
   // nothing is forgotten meanwhile, and whoever is told of a lower clock is refused once
   const heads = first.filter((reply) => isSource(reply, epoch));
   const highest = (at: number): string => heads.map((reply) => reply[at] as string).reduce((a, b) => (a > b ? a : b));
@@ -63,9 +63,7 @@ async function mergeSome(
   const pages = await Promise.all(able.map(({ server, id }) => server.ask('some', id, epoch, ...fields)));
   if (!pages.every((page) => isSource(page, epoch))) throw new Error(SOURCE_LOST);
   const count = Math.min(...pages.map((page) => (page[4] as readonly string[]).length / 2));
-  const states = pages.map(([, clock, floor, , held]): SealedState => ({
-    epoch: config.epoch,
-    clock: readRoundText(clock as string),
+  const states = pages.map(([, , floor, , held]): SourceState => ({
     floor: readBallotText(floor as string),
     entries: readHeld((held as readonly string[]).slice(0, 2 * count)),
   }));
@@ -88,10 +86,9 @@ export function readHeld(held: readonly string[]): KeyedEntry[] {
   return entries;
 }
 
-function mergePage(states: readonly SealedState[], config: Config): string[] {
-  const acceptor = createAcceptor({ name: '', id: '', boot: 0 }, false);
-  setConfig(acceptor, config);
-  merge(acceptor, states, config, []);
+function mergePage(states: readonly SourceState[], config: Config): string[] {
+  const acceptor = createAcceptor({ name: '', id: '' }, false);
+  merge(acceptor, config, states);
   return [...acceptor.keys].flatMap(([key, entry]) => [`k${key}`, entryText(entry)]);
 }
 

@@ -7,9 +7,9 @@
  * next configuration is the value of a write-once register of the present one. Where too few have their memory, and
  * all are there, those that were restarted go on with what their files brought back.
  */
-import { counted } from '../../server/list-names.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
+import { counted } from '../../server/list-names.ts';
 import type { Standing } from './client.ts';
 import { configText, firstConfig, idsOf, readConfigText } from './texts.ts';
 
@@ -52,7 +52,7 @@ type Find = (is: (standing: Standing) => boolean) => number[];
 export function newestSeen(seen: readonly Seen[], known: Config | null): Config | null {
   const configs = seen.flatMap(({ standing }) => (standing?.config ? [readConfigText(standing.config)] : []));
   // no step changes the size: one that was cut between two ids must not speak for the others
-  const isLike = (a: Config, b: Config): boolean => isKin(a, b) && a.seats === b.seats;
+  const isLike = (a: Config, b: Config): boolean => isKin(a, b) && a.size === b.size;
   const weight = (one: Config): number =>
     configs.filter((other) => isLike(one, other)).length + (known !== null && isLike(one, known) ? 0.5 : 0);
   const [most] = configs.toSorted((a, b) => weight(b) - weight(a));

@@ -12,7 +12,6 @@ import { QuorateError } from '../../../runtime/index.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
 import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
-import { quorumSize } from '../../paxos/quorum.ts';
 import { fieldsOf, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../../storage/fields.ts';
 
 const EPOCH_DIGITS = 8;
@@ -143,8 +142,6 @@ export function readConfigText(text: string): Config {
 }
 
 function configOf(cluster: string, epoch: number, ids: readonly string[]): Config {
-  const seats = ids.length;
-  const members = ids.map((id) => ({ name: id, id, boot: 1 }));
-  const mergeSize = seats - quorumSize(seats) + 1;
-  return { cluster, epoch, seats, members, mergeSize, uniform: false, mergeAll: false, prev: null };
+  const members = ids.map((id) => ({ name: id, id }));
+  return { cluster, epoch, size: ids.length, members, syncEpoch: 1, resetEpoch: 0, prev: null };
 }

@@ -6,8 +6,8 @@
 import { bytesOf, isSettled, type Entries } from '../../paxos/entries.ts';
 import type { Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { packEntry, unpackEntry } from '../entry-fields.ts';
-import { Cursor } from './block.ts';
-import { hashOf, entriesIn, Snapshot, SHARDS } from './snapshot.ts';
+import { Cursor, type Frozen } from './block.ts';
+import { entriesIn, hashOf, positionOf, POSITIONS_PER_SHARD, SHARDS } from './shards.ts';
 import { TextMap } from './text-map.ts';
 
 /**
@@ -134,21 +134,37 @@ export class KeyTable implements Entries {
     }
   }
 
-  seal(): Snapshot {
-    this.#sleepAll();
-    return new Snapshot(
-      this.#size,
-      this.#shards.map((shard) => shard?.freeze() ?? []),
-    );
+  /** A cursor over the entries as they are now. It shares its memory with the table, which can keep changing. */
+  snapshot(): Cursor {
+    return new Cursor(this.#frozen());
   }
 
-  /** Those that are there when the first is asked for. */
+  /** The keys at or after a position, in order. Each shard is read when its turn comes. */
+  *keysFrom(start: number): Generator<readonly [position: number, key: Key]> {
+    for (let shard = Math.floor(start / POSITIONS_PER_SHARD); shard < SHARDS; shard++) {
+      this.#sleepAll();
+      const found: (readonly [number, Key])[] = [];
+      for (const cursor = new Cursor(this.#shards[shard]?.freeze() ?? []); cursor.advance(); ) {
+        const key = cursor.block.key(cursor.at);
+        const position = positionOf(key);
+        if (position >= start) found.push([position, key]);
+      }
+      yield* found.sort((a, b) => a[0] - b[0]);
+    }
+  }
+
+  /** The keys that exist when the first one is requested. */
   *keys(): IterableIterator<Key> {
-    for (const cursor = this.seal().cursor(); cursor.advance();) yield cursor.block.key(cursor.at);
+    for (const cursor = this.snapshot(); cursor.advance(); ) yield cursor.block.key(cursor.at);
   }
 
   [Symbol.iterator](): Iterator<KeyedEntry> {
-    return this.seal()[Symbol.iterator]();
+    return entriesIn(this.#frozen());
+  }
+
+  #frozen(): Frozen[] {
+    this.#sleepAll();
+    return this.#shards.flatMap((shard) => shard?.freeze() ?? []);
   }
 
   #awakeOf(key: Key, hash: number): Awake | null {

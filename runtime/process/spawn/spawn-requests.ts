@@ -33,7 +33,7 @@ const OK = atom('ok');
 const ERROR = atom('error');
 const REPLIES: readonly unknown[] = ['yes', 'no', 'errorOnly', 'successOnly'];
 
-export const PLACEMENTS: readonly unknown[] = ['caller', 'roundRobin', 'leastLoaded'];
+export const PLACEMENTS: readonly unknown[] = ['caller', 'system', 'roundRobin', 'leastLoaded'];
 /** Less than this a thread cannot even start with. */
 const MEMORY_LIMIT_MB_MIN = 16;
 

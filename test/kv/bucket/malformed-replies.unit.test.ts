@@ -5,7 +5,7 @@ import { catchUp } from '../../../kv/bucket/acceptor/catch-up.ts';
 import { learnedTerm } from '../../../kv/bucket/learner/feed-terms.ts';
 import { writePart } from '../../../kv/bucket/listing.ts';
 import { KeyTable } from '../../../kv/storage/keys/key-table.ts';
-import { SHARDS } from '../../../kv/storage/keys/snapshot.ts';
+import { SHARDS } from '../../../kv/storage/keys/shards.ts';
 import { foundConfig } from '../../../kv/membership/config.ts';
 import { PaxosKV } from '../../../kv/index.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';

@@ -6,7 +6,7 @@ import { AcceptorServer } from '../../../../kv/bucket/acceptor/acceptor-server.t
 import { settleDisputes, type Newest } from '../../../../kv/bucket/disputes.ts';
 import { Feed, Learned } from '../../../../kv/bucket/learner/learner.ts';
 import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../../../kv/bucket/listing.ts';
-import { SHARDS } from '../../../../kv/storage/keys/snapshot.ts';
+import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
 import { entryText, readHeadText } from '../../../../kv/bucket/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../../../kv/bucket/selector.ts';
 import { PaxosKV, Register } from '../../../../kv/index.ts';

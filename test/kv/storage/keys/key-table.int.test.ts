@@ -8,7 +8,7 @@ import { Cursor } from '../../../../kv/storage/keys/block.ts';
 import { KeyTable } from '../../../../kv/storage/keys/key-table.ts';
 import { gatherPart } from '../../../../kv/bucket/listing.ts';
 import { realEnv } from '../../../../runtime/env.ts';
-import { ReceivedTable, shardAt, SHARDS } from '../../../../kv/storage/keys/snapshot.ts';
+import { ReceivedTable, shardAt, SHARDS } from '../../../../kv/storage/keys/shards.ts';
 import { termToText } from '../../../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';

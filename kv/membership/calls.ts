@@ -1,0 +1,71 @@
+/** The calls and casts of the cluster service, and what it sends to its subscribers. */
+import { isPid, type Pid } from '../../runtime/index.ts';
+import type { Call } from '../../supervisors/index.ts';
+import { isName } from '../key.ts';
+import type { NodeName } from '../paxos/messages.ts';
+import { VOTERS_MAX } from '../paxos/quorum.ts';
+import { STORE_LOG_CODES, type StoreLogCode } from '../server/cast.ts';
+import { isCount, isFlag, isText, isWait, listOf, object, optional, orNull, union, type Shape } from '../server/shape.ts';
+import type { ClusterLogEvent } from './log-messages.ts';
+import { isId, isNames, SHARED_REQUESTS } from './messages.ts';
+import type { RequestAnswer } from './state.ts';
+import type { ClusterStatus } from './status.ts';
+import { isTransferQuery, type Expectation, type TransferAnswer, type TransferQuery } from './transfer-server.ts';
+
+export type ClusterCall =
+  | Call<{ readonly kind: 'status' }, ClusterStatus>
+  /** The process gets `ClusterNews` as casts from now on. */
+  | Call<{ readonly kind: 'watchCluster'; readonly pid: Pid }, ClusterStatus>
+  /** It is answered when it has finished, was refused or has timed out. `token` identifies it for `withdraw`. */
+  | Call<{ readonly kind: 'request'; readonly request: Request; readonly timeoutMs: number; readonly token?: string }, RequestAnswer>
+  | Call<{ readonly kind: 'transfer'; readonly expected: Expectation; readonly query: TransferQuery }, TransferAnswer | null>;
+
+export const isClusterCall: Shape = union({
+  status: {},
+  watchCluster: { pid: isPid },
+  request: {
+    timeoutMs: isWait,
+    token: optional(isId),
+    request: union({
+      ...SHARED_REQUESTS,
+      destroyBucket: { bucket: isName },
+      force: { cluster: isId, members: listOf(isName, VOTERS_MAX) },
+      leave: {},
+    }),
+  },
+  transfer: { expected: object({ id: isId, epoch: isCount, syncedEpoch: isCount }), query: isTransferQuery },
+});
+
+/** A bucket runs on this node for as long as its supervisor lives. */
+export interface BucketUp {
+  readonly kind: 'bucketUp';
+  readonly bucket: string;
+  readonly supervisor: Pid;
+  /** Null stands for the default, which depends on the node's storage. */
+  readonly ephemeral: boolean | null;
+}
+
+export type ClusterCast =
+  | BucketUp
+  /** The process gets a `ViewCast` now, and whenever the view changes. */
+  | { readonly kind: 'watchBucket'; readonly bucket: string; readonly pid: Pid }
+  | { readonly kind: 'withdraw'; readonly token: string }
+  | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
+  /** A line for the node's log. With `trouble`, repetitions are suppressed. */
+  | { readonly kind: 'said' | 'trouble'; readonly code: StoreLogCode; readonly text: string };
+
+const LOG_LINE = { code: (code: unknown) => (STORE_LOG_CODES as readonly unknown[]).includes(code), text: isText };
+
+export const isClusterCast: Shape = union({
+  bucketUp: { bucket: isName, supervisor: isPid, ephemeral: orNull(isFlag) },
+  watchBucket: { bucket: isText, pid: isPid },
+  withdraw: { token: isText },
+  discovered: { names: isNames, failure: orNull(isText) },
+  said: LOG_LINE,
+  trouble: LOG_LINE,
+});
+
+export type ClusterNews =
+  | { readonly kind: 'status'; readonly status: ClusterStatus }
+  | { readonly kind: 'dataLost'; readonly bucket: string }
+  | { readonly kind: 'log'; readonly event: ClusterLogEvent };

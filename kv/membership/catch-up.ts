@@ -1,0 +1,90 @@
+/**
+ * Decides when this node starts, finishes and cancels a state transfer (PROTOCOL.md, 7.4 to 7.9). The transfer itself
+ * is in transfer-client.ts.
+ */
+import { sameMember } from '../paxos/quorum.ts';
+import { isReset, selectSources } from '../paxos/transfer.ts';
+import { withoutTables } from '../storage/hard-state.ts';
+import type { NodeStatus } from './messages.ts';
+import type { Roster } from './roster.ts';
+import { backOff, ownProposal, rosterOf, type Context, type State, type Transfer, type TransferEvent } from './state.ts';
+
+const RETRY_MS = 200;
+const RETRY_MS_MAX = 5000;
+
+export function driveTransfer(state: State, context: Context): void {
+  const roster = rosterOf(state);
+  if (roster === null) return;
+  if (state.transfer !== null && !continueTransfer(state, state.transfer, roster, context)) {
+    state.transfer = null;
+    context.effects.push({ kind: 'cancelTransfer' });
+  }
+  if (state.transfer === null && !state.isOpening && context.nowMs >= state.backoffs.transfer.retryAtMs)
+    beginTransfer(state, roster, context);
+}
+
+export function onTransferEvent(state: State, event: TransferEvent, context: Context): void {
+  const { transfer, backoffs } = state;
+  if (transfer?.id !== event.id) return;
+  switch (event.kind) {
+    case 'transferProgress':
+      transfer.copiedKeys = event.copiedKeys;
+      return;
+    case 'transferCopied':
+      transfer.phase = 'copied';
+      return;
+    case 'transferFailed':
+      state.transfer = null;
+      // A single failure is normal when a source restarts or the configuration changes.
+      if (backoffs.transfer.failures > 0) context.effects.push({ kind: 'log', event: { code: 'transfer_failed', detail: event.detail } });
+      return backOff(backoffs.transfer, context, RETRY_MS, RETRY_MS_MAX);
+    case 'transferDone':
+      state.hard = { ...state.hard, syncedEpoch: transfer.epoch };
+      state.transfer = null;
+      state.hasPartialCopy = false;
+      backoffs.transfer.failures = 0;
+      context.effects.push({ kind: 'removeOldTables' });
+  }
+}
+
+const isJoining = (state: State): boolean => ownProposal(state)?.copiesFirst === true;
+
+const isBehind = (state: State, roster: Roster): boolean => roster.standingOf(state.hard) === 'behind';
+
+function beginTransfer(state: State, roster: Roster, { effects }: Context): void {
+  const { config } = roster;
+  const joins = isJoining(state);
+  if (!joins && !isBehind(state, roster)) return;
+  const sources = selectSources(config, possibleSources(roster).filter(({ epoch }) => epoch === config.epoch));
+  if (sources === null) return;
+  // Keys may have been purged without this node while it was not a member. Its old entries would bring them back.
+  const mustBeEmpty = joins || (state.hard.syncedEpoch === 0 && !isReset(config));
+  if (mustBeEmpty && (state.hard.syncedEpoch > 0 || state.hasPartialCopy || state.trouble !== null)) {
+    Object.assign(state, { hard: withoutTables(state.hard), isOpening: true });
+    return void effects.push({ kind: 'openTables' });
+  }
+  const id = ++state.transfersStarted;
+  state.transfer = { id, phase: joins ? 'bulk' : 'sealed', epoch: config.epoch, sources, copiedKeys: 0 };
+  state.hasPartialCopy = true;
+  effects.push({ kind: 'startTransfer', transfer: { ...state.transfer }, config });
+}
+
+/** Nodes that are shutting down come last. */
+function possibleSources({ healthy }: Roster): NodeStatus[] {
+  return healthy.sort((a, b) => Number(a.isStopping) - Number(b.isStopping));
+}
+
+/** False if the transfer is of no use any more. */
+function continueTransfer(state: State, transfer: Transfer, roster: Roster, { effects }: Context): boolean {
+  const { config } = roster;
+  if (state.trouble !== null) return false;
+  if (transfer.phase === 'bulk') return transfer.epoch === config.epoch && isJoining(state);
+  if (transfer.phase === 'sealed') return transfer.epoch === config.epoch;
+  if (!isBehind(state, roster)) return isJoining(state) || state.round !== null;
+  const sources = roster.healthy.filter((node) => transfer.sources.some((source) => sameMember(source, node)));
+  if (sources.length < transfer.sources.length || selectSources(config, sources) === null) return false;
+  if (sources.some(({ epoch }) => epoch !== config.epoch)) return true;
+  Object.assign(transfer, { phase: 'sealed', epoch: config.epoch });
+  effects.push({ kind: 'finishTransfer', config });
+  return true;
+}

@@ -1,0 +1,189 @@
+/** The level and text of everything that the membership reports, by code. */
+import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
+import type { StoreLogCode } from '../server/cast.ts';
+import { list } from '../server/list-names.ts';
+import type { StorageKind } from '../storage/hard-state.ts';
+import type { Proposal } from './planner.ts';
+
+interface Nodes {
+  nodes: readonly string[];
+}
+
+/** States that last. They appear in `status.conditions` and in `health()`, and are logged once. */
+export interface ConditionFields {
+  bootstrap_waiting: Nodes & { needed: number };
+  cluster_not_found: Nodes;
+  /** `joining` are connected nodes that have no vote yet. */
+  no_quorum: Nodes & { available: number; needed: number; joining: readonly string[] };
+  state_unavailable: Nodes;
+  state_lost: Nodes & { storage: StorageKind };
+  catching_up: Nodes & { copiedKeys: number };
+  new_node_needed: Nodes;
+  stop_needed: Nodes;
+  members_needed: Nodes;
+  replacement_unavailable: Nodes;
+  /** `nodes` is the proposer. */
+  step_pending: Nodes & { step: Proposal['step']['kind']; copiedKeys: number };
+  bucket_without_quorum: Nodes & { bucket: string };
+  ephemeral_bucket_waiting: Nodes & { bucket: string };
+  disk_failed: { peer: string; detail: string };
+  data_damaged: { peer: string; detail: string };
+  directory_copied: { peer: string; original: string };
+  cluster_mismatch: { peer: string };
+  bootstrap_mismatch: { peer: string; initialMembers: readonly string[]; clusterSize: number; storage: StorageKind };
+  duplicate_member_id: { peer: string };
+  peer_unreachable: { peer: string; reason: string };
+  discovery_empty: { detail: string };
+  cluster_size_differs: { configuredSize: number; clusterSize: number };
+  storage_differs: Nodes;
+}
+
+export type Condition = EventOf<ConditionFields>;
+
+export interface QuorumFields {
+  hasQuorum: boolean;
+  connected: number;
+  clusterSize: number;
+  /** These four lists are changes since the previous line. */
+  joined: readonly string[];
+  left: readonly string[];
+  promoted: readonly string[];
+  demoted: readonly string[];
+}
+
+/** Things that happen once. */
+export interface MembershipEventFields {
+  quorum_reached: QuorumFields;
+  quorum_lost: QuorumFields;
+  cluster_changed: QuorumFields;
+  data_lost: Nodes & { epoch: number };
+  memory_reset: Nodes & { epoch: number };
+  disk_recovered: object;
+  transfer_failed: { detail: string };
+  handover_timed_out: { detail: string };
+}
+
+export type ClusterLogFields = ConditionFields & MembershipEventFields & Record<StoreLogCode, { detail: string }>;
+
+export type ClusterLogEvent = EventOf<ClusterLogFields>;
+
+/** What a failed dial means. Other reasons only say that the node is not running. */
+export const DIAL_HINTS: Readonly<Record<string, string>> = {
+  bad_cookie: 'It has another cookie. Start all nodes with the same one.',
+  dials_with_bad_cookie: 'It dials with another cookie. Start all nodes with the same one.',
+  reserved_name: 'It is not a quorate node. Stop it, or give it another name.',
+  name_twice: 'Two nodes have this name. Stop one of them.',
+  bad_name: 'The node at that address has another name. Spell hosts the same way on all nodes.',
+  refused_by_peer: 'It refuses this node. See its log.',
+  closed: 'It closes the connection. Check that both nodes use TLS, or neither.',
+  tls: 'The TLS handshake fails. See the log for the cause.',
+  protocol: 'It does not speak a compatible protocol. See the log for the cause.',
+  files: 'This process has too many open files. Raise ulimit -n.',
+  blocked: "This machine does not allow the connection. Check its firewall and routes.",
+  host_unknown: 'Its host name does not resolve. Check DNS.',
+  host_silent: "Its host does not answer on EPMD's port. Check that the host is up, and its firewall.",
+  timeout: "It does not answer on its own port. Check that it is not paused, and its firewall.",
+};
+
+const FORCE = 'quorate force-reset';
+
+const progress = ({ copiedKeys }: { copiedKeys: number }): string => (copiedKeys > 0 ? ` (${copiedKeys} keys so far)` : '');
+
+const STEPS: Readonly<Record<Proposal['step']['kind'], string>> = {
+  bootstrap: 'is about to bootstrap the cluster',
+  add: 'is copying the data to become a voter',
+  replace: 'is taking over a vote',
+  remove: 'is removing a member',
+  resize: 'is changing the cluster size',
+  destroy: 'is deleting the keys of a bucket',
+  restart: 'is about to restart the cluster without keys, because all members have restarted',
+};
+
+function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no_quorum']): string {
+  const waiting = joining.length === 0 ? '' : ` Not joined yet: ${list(joining)}. Joining needs a quorum.`;
+  return (
+    `No quorum: ${available} of the ${needed} members that are needed can vote.${waiting} Start ${list(nodes)}, or check the network. ` +
+    `Only if their data is permanently lost, run ${FORCE}.`
+  );
+}
+
+export const CONDITIONS: LogTable<ConditionFields> = {
+  bootstrap_waiting: info(
+    (f) => `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? list(f.nodes) : 'more nodes that join this one'}.`,
+  ),
+  cluster_not_found: info(
+    (f) => `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${list(f.nodes)}` : ''}.`,
+  ),
+  no_quorum: warn(noQuorumText),
+  state_unavailable: warn(
+    (f) => `Too few members have complete data. Start or repair ${list(f.nodes)}. Only if their data is permanently lost, run ${FORCE}.`,
+  ),
+  state_lost: error(
+    (f) =>
+      `The data of ${list(f.nodes)} is lost, and the other members may lack acknowledged writes. Run ${FORCE} to continue with what is left` +
+      `${f.storage === 'memory' ? ', or restart all members to start empty' : ''}.`,
+  ),
+  catching_up: info((f) => `State transfer to ${list(f.nodes)} is in progress${progress(f)}.`),
+  new_node_needed: info(() => 'The cluster cannot grow further without another voter. Start a new node.'),
+  stop_needed: info((f) => `The cluster shrinks when one of its members stops: ${f.nodes.join(', ')}.`),
+  members_needed: info((f) => `The next configuration would have no quorum. Start ${list(f.nodes)}.`),
+  replacement_unavailable: info((f) => `${list(f.nodes)} cannot take a vote. Start it, or see its log.`),
+  step_pending: info((f) => `${list(f.nodes)} ${STEPS[f.step]}${progress(f)}.`),
+  bucket_without_quorum: warn((f) => `Bucket ${f.bucket} runs on too few voters. Start it on ${list(f.nodes)}.`),
+  ephemeral_bucket_waiting: info(
+    (f) => `Ephemeral bucket ${f.bucket} is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${list(f.nodes)}.` : ''}`,
+  ),
+  disk_failed: error((f) => `${f.peer} has stopped voting and keeps retrying. ${f.detail}`),
+  data_damaged: error((f) => `${f.peer} has stopped voting. ${f.detail} It copies the data again if enough other members have it.`),
+  directory_copied: error(
+    (f) => `The data directory of ${f.peer} is a copy of that of ${f.original}, so it does not vote. Stop it, and run quorate reset.`,
+  ),
+  cluster_mismatch: error(
+    (f) => `${f.peer} belongs to another cluster. Check its data directory, give it another cookie, or run quorate reset.`,
+  ),
+  bootstrap_mismatch: error(
+    (f) =>
+      `${f.peer} has other bootstrap settings: founders [${f.initialMembers.join(', ')}], clusterSize ${f.clusterSize}, ` +
+      `storage ${f.storage}. Start all nodes with the same settings.`,
+  ),
+  duplicate_member_id: error((f) => `${f.peer} runs on a copy of another node's data directory, and is ignored.`),
+  peer_unreachable: warn((f) => `Cannot connect to ${f.peer}. ${DIAL_HINTS[f.reason] ?? ''}`),
+  discovery_empty: info((f) => `Node discovery has no result: ${f.detail}.`),
+  cluster_size_differs: warn(
+    (f) =>
+      `This node has clusterSize ${f.configuredSize}, but the cluster has agreed on ${f.clusterSize}, which applies. ` +
+      `Change the option, or run quorate resize ${f.configuredSize}.`,
+  ),
+  storage_differs: warn((f) => `The cluster is stored on disk, so nodes with storage 'memory' cannot vote: ${f.nodes.join(', ')}.`),
+};
+
+export function describeConditions(conditions: readonly Condition[]): string[] {
+  return conditions.map((condition) => logTextOf(CONDITIONS, condition));
+}
+
+export function labelled(label: string, names: readonly string[]): string[] {
+  return names.length === 0 ? [] : [`${label}: ${names.join(', ')}.`];
+}
+
+function quorumText(f: QuorumFields): string {
+  return [
+    `[quorum:${f.hasQuorum ? 'yes' : 'no'}] [cluster:${f.connected}/${f.clusterSize}]`,
+    ...labelled('Joined', f.joined),
+    ...labelled('Left', f.left),
+    ...labelled('Now voting', f.promoted),
+    ...labelled('Not voting', f.demoted),
+  ].join(' ');
+}
+
+export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
+  quorum_reached: info((f) => `Quorum reached. ${quorumText(f)}`),
+  quorum_lost: warn((f) => `Quorum lost. ${quorumText(f)}`),
+  cluster_changed: info(quorumText),
+  data_lost: error(
+    (f) => `The cluster was reset by force to ${list(f.nodes)} in epoch ${f.epoch}. Keys may be missing or have older values.`,
+  ),
+  memory_reset: error((f) => `All members (${f.nodes.join(', ')}) have restarted with storage 'memory'. The store is empty.`),
+  disk_recovered: info(() => 'The data directory is usable again.'),
+  transfer_failed: warn((f) => `The state transfer has failed and starts over: ${f.detail}`),
+  handover_timed_out: warn((f) => `The node stops before the handover has finished. ${f.detail}`),
+};

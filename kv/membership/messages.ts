@@ -1,0 +1,183 @@
+/** What the cluster services of different nodes send each other, and its form on the wire. */
+import { isPid, isTuple, tuple, WireError, type Pid } from '../../runtime/index.ts';
+import { nameAtom, textOf } from '../../runtime/internal.ts';
+import { isName } from '../key.ts';
+import type { Ballot, Config, Member, NodeName } from '../paxos/messages.ts';
+import { quorumSize, VOTERS_MAX } from '../paxos/quorum.ts';
+import type { Progress } from '../paxos/transfer.ts';
+import { exactly, isCount, isFlag, isText, listOf, object, orNull, union, type Shape } from '../server/shape.ts';
+import { malformed } from '../storage/fields.ts';
+import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
+
+/** The version of all messages of the store. Nodes with different versions refuse each other. */
+export const PROTOCOL_VERSION = 7;
+
+/** Why a node cannot use its tables. With `damaged` it can still vote on configurations, and start over. */
+export interface Trouble {
+  readonly kind: 'failed' | 'damaged' | 'copied';
+  /** The error message, or for `copied` the node that runs on the original directory. */
+  readonly detail: string;
+}
+
+/** A request that another node may have to carry out, because a new member proposes its own step. */
+export type SharedRequest =
+  | { readonly kind: 'resize'; readonly clusterSize: number }
+  | { readonly kind: 'replaceMember'; readonly leaving: NodeName; readonly joining: NodeName };
+
+/** Everything that a node says about itself (PROTOCOL.md, 8.4). Each status replaces the previous one. */
+export interface NodeStatus extends Member, Progress {
+  /** System time. */
+  readonly startedAt: number;
+  /** Empty for the short-lived node of a command, which never gets a vote. */
+  readonly initialMembers: readonly NodeName[];
+  readonly clusterSize: number;
+  readonly mayBootstrap: boolean;
+  readonly storage: StorageKind;
+  /** Of its newest configuration; null and 0 if it has none. */
+  readonly cluster: string | null;
+  readonly epoch: number;
+  readonly lostEpoch: number;
+  readonly trouble: Trouble | null;
+  readonly isStopping: boolean;
+  /** It is connected to a quorum of the members. */
+  readonly seesQuorum: boolean;
+  /** The members, and the initial members that a vote is kept for, that are unavailable to it. */
+  readonly missing: readonly NodeName[];
+  /** Those that have been missing for `replaceAfterMs`. */
+  readonly overdue: readonly NodeName[];
+  readonly request: SharedRequest | null;
+  /** The progress of its state transfer. */
+  readonly copiedKeys: number;
+  /** The buckets that it serves, and the buckets for which it has keys. */
+  readonly buckets: readonly string[];
+  readonly tables: readonly string[];
+  /** It changes this number to ask for up-to-date statuses. It is never 0. */
+  readonly question: number;
+}
+
+export interface StatusMessage {
+  readonly kind: 'status';
+  readonly status: NodeStatus;
+  /** The receiver's `question` as the sender knows it; 0 if the sender has no status of the receiver. */
+  readonly answers: number;
+  /** Null if the receiver is known to have it. */
+  readonly config: ClusterConfig | null;
+  /** The sender's other peers, so that a new node needs to know only one node. */
+  readonly knows: readonly NodeName[];
+}
+
+/** A Prepare, or with a value an Accept, for the configuration that follows `epoch`. */
+export interface VoteRequest {
+  readonly kind: 'vote';
+  readonly epoch: number;
+  readonly ballot: Ballot;
+  readonly value: ClusterConfig | null;
+}
+
+/** The receiver's vote after it has handled the request with that ballot. */
+export interface VoteReply {
+  readonly kind: 'voted';
+  readonly epoch: number;
+  readonly ballot: Ballot;
+  readonly vote: Vote;
+}
+
+export type PeerMessage = StatusMessage | VoteRequest | VoteReply;
+
+const NODES_MAX = 1000;
+
+export const isId: Shape = (value) => typeof value === 'string' && value.length <= 255;
+export const isSize: Shape = (value) => isCount(value) && value !== 0 && (value as number) <= VOTERS_MAX;
+export const isNames: Shape = listOf(isName, NODES_MAX);
+export const isMember: Shape = exactly({ name: isName, id: isId });
+const oneOf = (...values: unknown[]): Shape => (value) => values.includes(value);
+const isStorage = oneOf('memory', 'disk');
+const isBallot = exactly({ epoch: isCount, round: isCount, proposer: isCount });
+
+const hasConfigFields = object({
+  cluster: isId,
+  epoch: isCount,
+  size: isSize,
+  members: listOf(isMember, VOTERS_MAX),
+  syncEpoch: isCount,
+  resetEpoch: isCount,
+});
+
+function isSound(value: unknown): boolean {
+  if (!hasConfigFields(value)) return false;
+  const { members, size, syncEpoch } = value as Config;
+  return syncEpoch > 0 && members.length <= size && members.length >= quorumSize(size);
+}
+
+export const isConfig: Shape = (value) => isSound(value) && orNull(isSound)((value as Config).prev);
+
+const hasClusterFields = object({ storage: isStorage, destroyed: listOf(exactly({ bucket: isText, epoch: isCount })) });
+const isClusterConfig: Shape = (value) => isConfig(value) && hasClusterFields(value);
+
+export const SHARED_REQUESTS: Readonly<Record<SharedRequest['kind'], Readonly<Record<string, Shape>>>> = {
+  resize: { clusterSize: isSize },
+  replaceMember: { leaving: isName, joining: isName },
+};
+
+const isNodeStatus = object({
+  name: isName,
+  id: isId,
+  syncedEpoch: isCount,
+  startedAt: Number.isFinite,
+  initialMembers: isNames,
+  clusterSize: isSize,
+  mayBootstrap: isFlag,
+  storage: isStorage,
+  cluster: orNull(isId),
+  epoch: isCount,
+  lostEpoch: isCount,
+  trouble: orNull(object({ kind: oneOf('failed', 'damaged', 'copied'), detail: isText })),
+  isStopping: isFlag,
+  seesQuorum: isFlag,
+  missing: isNames,
+  overdue: isNames,
+  request: orNull(union(SHARED_REQUESTS)),
+  copiedKeys: isCount,
+  buckets: listOf(isText),
+  tables: listOf(isText),
+  question: isCount,
+});
+
+const isPeerMessage = union({
+  status: { status: isNodeStatus, answers: isCount, config: orNull(isClusterConfig), knows: isNames },
+  vote: { epoch: isCount, ballot: isBallot, value: orNull(isClusterConfig) },
+  voted: {
+    epoch: isCount,
+    ballot: isBallot,
+    vote: object({ promised: isBallot, acceptedAt: isBallot, accepted: orNull(isClusterConfig) }),
+  },
+});
+
+const MEMBERSHIP = nameAtom('membership');
+
+export function peerTerm(from: Pid, message: PeerMessage): unknown {
+  return tuple(PROTOCOL_VERSION, MEMBERSHIP, from, message);
+}
+
+/** Null for any other message. Throws `bad_frame`. */
+export function readPeerTerm(term: unknown): { readonly from: Pid; readonly message: PeerMessage } | null {
+  if (!isTuple(term) || term.length !== 4 || typeof term[0] !== 'number' || !isPid(term[2])) return null;
+  const [version, , from, body] = term;
+  assertVersion(version);
+  const message = body as PeerMessage;
+  if (!isPeerMessage(body) || (message.kind === 'status' && message.status.name !== from.node))
+    throw malformed(`a membership message from ${from.node}`);
+  return { from, message };
+}
+
+/** Throws `bad_frame`. */
+export function assertVersion(version: unknown): void {
+  if (version === PROTOCOL_VERSION) return;
+  throw new WireError(`a node uses version ${textOf(version)} of the store's protocol, not ${PROTOCOL_VERSION}`, 0);
+}
+
+/** Throws `bad_frame`. */
+export function readConfig(term: unknown): Config {
+  if (!isConfig(term)) throw malformed('a configuration');
+  return term as Config;
+}

@@ -1,0 +1,197 @@
+/** The state, inputs and effects of the membership state machine (core.ts). */
+import type { EventOf, PlainError } from '../../runtime/internal.ts';
+import type { Ballot, Config, MemberId, NodeName } from '../paxos/messages.ts';
+import { hasMember } from '../paxos/transfer.ts';
+import { NO_VOTE, type ClusterConfig, type HardState, type Vote } from '../storage/hard-state.ts';
+import { isForced } from './config.ts';
+import type { MembershipEventFields } from './log-messages.ts';
+import type { NodeStatus, PeerMessage, SharedRequest, Trouble } from './messages.ts';
+import type { CheckedClusterOptions } from './options.ts';
+import { isProposal, type Plan, type Proposal } from './planner.ts';
+import { namesOf, Roster } from './roster.ts';
+
+export interface Settings extends Pick<CheckedClusterOptions, 'clusterSize' | 'founders' | 'join' | 'mayFound'> {
+  readonly listensFirst?: boolean | undefined;
+  readonly takesAnySize?: boolean | undefined;
+  readonly replaceAfterMs: number;
+  /** How long a lock holder may continue after its last heartbeat. */
+  readonly takeoverMs: number;
+  /** The buckets that the node was started with. */
+  readonly buckets: readonly string[];
+}
+
+export interface Peer {
+  readonly name: NodeName;
+  /** Null while the peer is not connected. */
+  status: NodeStatus | null;
+  /** The `question` of this node that the status answers. */
+  answers: number;
+  /** What this node has told the peer last, so that only changes are sent. */
+  told: string;
+  /** How often it has been dialed since it was last connected. */
+  dials: number;
+  dialAtMs: number;
+}
+
+export type Request =
+  | SharedRequest
+  | { readonly kind: 'destroyBucket'; readonly bucket: string }
+  | { readonly kind: 'force'; readonly cluster: string; readonly members: readonly NodeName[] }
+  /** This node is shutting down. It is answered when the cluster no longer needs the node. */
+  | { readonly kind: 'leave' };
+
+export interface OpenRequest {
+  readonly id: number;
+  readonly request: Request;
+  readonly sinceMs: number;
+  untilMs: number;
+  /** The epoch at the moment when all peers had answered; null before. */
+  epoch: number | null;
+  /** For `leave`: the last progress of the handover. */
+  progress: string;
+}
+
+/** Null means success. */
+export type RequestAnswer = PlainError | null;
+
+/** A bucket whose supervision tree runs on this node. */
+export interface LocalBucket {
+  /** False while an ephemeral bucket finds out whether its keys are still valid (buckets.ts). */
+  isServing: boolean;
+  /** As in `OpenRequest`. */
+  epoch: number | null;
+}
+
+/** One attempt to decide the next configuration. */
+export interface Round {
+  readonly ballot: Ballot;
+  readonly startedAtMs: number;
+  readonly promises: Map<MemberId, Vote>;
+  readonly acceptances: Set<MemberId>;
+  /** Null until a quorum has promised. */
+  value: ClusterConfig | null;
+}
+
+export interface Transfer {
+  readonly id: number;
+  /** A joining node goes through all three phases (PROTOCOL.md, 7.9). A member starts with the last. */
+  phase: 'bulk' | 'copied' | 'sealed';
+  epoch: number;
+  readonly sources: readonly NodeStatus[];
+  copiedKeys: number;
+}
+
+export interface State {
+  readonly settings: Settings;
+  readonly startedAt: number;
+  /** A step replaces it. The caller must save it before it carries out the effects of that step. */
+  hard: HardState;
+  trouble: Trouble | null;
+  isOpening: boolean;
+  /** The tables have been written by a state transfer that has not finished. */
+  hasPartialCopy: boolean;
+  isStopping: boolean;
+  question: number;
+  join: readonly NodeName[];
+  discoveryFailure: string | null;
+  /** Why dials have failed, as codes of the runtime such as `bad_cookie`. */
+  unreachable: ReadonlyMap<NodeName, string>;
+  readonly peers: Map<NodeName, Peer>;
+  readonly missingSinceMs: Map<NodeName, number>;
+  readonly buckets: Map<string, LocalBucket>;
+  readonly requests: OpenRequest[];
+  /** Random, and new at each start, so that no ballot is used twice. */
+  readonly proposer: number;
+  highestRound: number;
+  round: Round | null;
+  /** What this node wants to propose, and since when. */
+  intent: { readonly key: string; readonly sinceMs: number } | null;
+  transfer: Transfer | null;
+  transfersStarted: number;
+  readonly backoffs: Readonly<Record<'disk' | 'vote' | 'transfer', Backoff>>;
+  /** The statuses and the plan as of the last step. */
+  nodes: readonly [NodeStatus, ...NodeStatus[]];
+  plan: Plan;
+}
+
+export interface Backoff {
+  failures: number;
+  retryAtMs: number;
+}
+
+export type Input =
+  | { readonly kind: 'tick' }
+  | { readonly kind: 'message'; readonly from: NodeName; readonly message: PeerMessage }
+  | { readonly kind: 'down'; readonly name: NodeName }
+  | { readonly kind: 'unreachable'; readonly reasons: ReadonlyMap<NodeName, string> }
+  | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
+  | { readonly kind: 'bucketUp'; readonly bucket: string; readonly isEphemeral: boolean }
+  | { readonly kind: 'bucketDown'; readonly bucket: string }
+  | { readonly kind: 'request'; readonly id: number; readonly request: Request; readonly timeoutMs: number }
+  | { readonly kind: 'withdraw'; readonly id: number }
+  | { readonly kind: 'opened' }
+  /** `saved` is the hard state that was last saved. The effects of the step that changed it have been dropped. */
+  | { readonly kind: 'trouble'; readonly trouble: Trouble; readonly saved: HardState }
+  | TransferEvent;
+
+export type TransferEvent =
+  | { readonly kind: 'transferProgress'; readonly id: number; readonly copiedKeys: number }
+  | { readonly kind: 'transferCopied' | 'transferDone'; readonly id: number }
+  | { readonly kind: 'transferFailed'; readonly id: number; readonly detail: string };
+
+export type Effect =
+  | { readonly kind: 'send'; readonly to: NodeName; readonly message: PeerMessage }
+  | { readonly kind: 'answer'; readonly id: number; readonly answer: RequestAnswer }
+  /** Save the hard state again, and open its tables. The result is the input `opened` or `trouble`. */
+  | { readonly kind: 'openTables' }
+  | { readonly kind: 'removeOldTables' }
+  | { readonly kind: 'startTransfer'; readonly transfer: Readonly<Transfer>; readonly config: Config }
+  /** The node has become a member: copy the keys that have changed. */
+  | { readonly kind: 'finishTransfer'; readonly config: Config }
+  | { readonly kind: 'cancelTransfer' }
+  | { readonly kind: 'log'; readonly event: EventOf<MembershipEventFields> };
+
+/** What a step gets from outside, and where it puts its effects. */
+export interface Context {
+  /** Milliseconds on a monotonic clock. */
+  readonly nowMs: number;
+  /** The buckets for which this node has keys. */
+  readonly tables: readonly string[];
+  readonly effects: Effect[];
+  random(): number;
+  newId(): string;
+}
+
+/** Schedules the next attempt after a random, exponentially growing delay. */
+export function backOff(backoff: Backoff, context: Context, firstMs: number, maxMs: number): void {
+  const delayMs = Math.min(maxMs, firstMs * 2 ** backoff.failures++);
+  backoff.retryAtMs = context.nowMs + delayMs * (0.5 + context.random() / 2);
+}
+
+export function rosterOf({ hard: { config }, nodes }: State): Roster | null {
+  return config === null ? null : new Roster(config, nodes);
+}
+
+/** Whether this node can save its hard state, and so may vote on configurations. */
+export function canSave({ trouble }: State): boolean {
+  return trouble?.kind !== 'failed';
+}
+
+/** Whether the plan is for this node to carry out. */
+export function ownProposal({ plan, hard }: State): Proposal | null {
+  return isProposal(plan) && plan.proposer === hard.name ? plan : null;
+}
+
+/** Records a decided configuration, unless it is older than the known one. */
+export function learn(state: State, config: ClusterConfig, { effects }: Context): void {
+  const { hard } = state;
+  const known = hard.config;
+  if (known !== null && (known.cluster !== config.cluster || known.epoch >= config.epoch)) return;
+  const hasBootstrapped = config.epoch === 1 && hasMember(config, hard.id);
+  state.hard = { ...hard, config, vote: NO_VOTE, syncedEpoch: hasBootstrapped ? 1 : hard.syncedEpoch };
+  state.round = null;
+  Object.assign(state.backoffs.vote, { failures: 0, retryAtMs: 0 });
+  if (known === null || known.resetEpoch === config.resetEpoch) return;
+  const code = isForced(known, config) ? 'data_lost' : 'memory_reset';
+  effects.push({ kind: 'log', event: { code, epoch: config.resetEpoch, nodes: namesOf(config.members) } });
+}

@@ -1,0 +1,55 @@
+/** The processes on this node that follow the cluster or one bucket. Each is told only what has changed for it. */
+import type { Pid, Self } from '../../runtime/index.ts';
+import { equalTerms } from '../../runtime/internal.ts';
+import { castTerm } from '../server/cast.ts';
+import type { ClusterNews } from './calls.ts';
+import type { ClusterStatus } from './status.ts';
+import type { BucketView } from './view.ts';
+
+const EARLY_LINES_MAX = 100;
+
+interface Subscriber {
+  readonly pid: Pid;
+  /** Null follows the cluster. */
+  readonly bucket: string | null;
+  last: unknown;
+}
+
+export class Subscribers {
+  readonly #self: Self;
+  /** By the key of the pid. */
+  readonly #all: Map<string, Subscriber> = new Map();
+  /** The log lines from before the first subscriber. */
+  #early: ClusterNews[] | null = [];
+
+  constructor(self: Self) {
+    this.#self = self;
+  }
+
+  /** `known` is what the process has already been told. */
+  add(pid: Pid, bucket: string | null, known: unknown = null): void {
+    if (!this.#all.has(pid.key)) this.#self.monitor(pid);
+    this.#all.set(pid.key, { pid, bucket, last: known });
+    if (bucket !== null) return;
+    for (const news of this.#early ?? []) this.#self.send(pid, castTerm(news));
+    this.#early = null;
+  }
+
+  onDown({ key }: Pid): void {
+    this.#all.delete(key);
+  }
+
+  update(status: ClusterStatus, viewOf: (bucket: string) => BucketView): void {
+    for (const subscriber of this.#all.values()) {
+      const view = subscriber.bucket === null ? null : viewOf(subscriber.bucket);
+      if (equalTerms(view ?? status, subscriber.last)) continue;
+      subscriber.last = view ?? status;
+      this.#self.send(subscriber.pid, castTerm(view === null ? { kind: 'status', status } : { kind: 'view', view }));
+    }
+  }
+
+  publish(news: ClusterNews): void {
+    if (this.#early !== null && this.#early.length < EARLY_LINES_MAX) this.#early.push(news);
+    for (const { pid, bucket } of this.#all.values()) if (bucket === null) this.#self.send(pid, castTerm(news));
+  }
+}

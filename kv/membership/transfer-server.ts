@@ -1,0 +1,129 @@
+/**
+ * The source's side of a state transfer (PROTOCOL.md, 7.3 and 7.9). It answers from the live tables and keeps no copy.
+ * Its only state is the set of changed keys for each node that is copying before its step.
+ */
+import type { Pid, Self } from '../../runtime/index.ts';
+import { TermWriter } from '../../runtime/internal.ts';
+import { ZERO } from '../paxos/ballot.ts';
+import type { Key } from '../paxos/messages.ts';
+import type { Progress } from '../paxos/transfer.ts';
+import { isCount, isFlag, isText, listOf, orNull, union, type Shape } from '../server/shape.ts';
+import { writeEntry } from '../storage/entry-fields.ts';
+import { writeBallot, writeCount } from '../storage/fields.ts';
+import type { Replica } from '../storage/replica.ts';
+import type { Changes, Storage } from '../storage/storage.ts';
+import type { Table } from '../storage/table.ts';
+
+/** Votes share the thread and the connection with these pages, so they are small. */
+const PAGE_BYTES = 64 * 1024;
+
+/** What the client believes about the source. It gets no data unless all of it is true. */
+export interface Expectation extends Progress {
+  readonly epoch: number;
+}
+
+export type TransferQuery =
+  /** Lists the buckets. With `track`, changed keys are recorded from now on. */
+  | { readonly kind: 'tables'; readonly track: boolean }
+  /** The entries from a position on: of the table, or of `keys`, where the position is the index. */
+  | { readonly kind: 'page'; readonly bucket: string; readonly from: number; readonly keys: readonly Key[] | null }
+  /** The next part of the changed keys. An empty answer ends the list, and the next query starts a new one. */
+  | { readonly kind: 'changes' };
+
+export const isTransferQuery: Shape = union({
+  tables: { track: isFlag },
+  page: { bucket: isText, from: isCount, keys: orNull(listOf(isText)) },
+  changes: {},
+});
+
+export interface Page {
+  /** The floor, followed by a position and an entry for each key. */
+  readonly bytes: Uint8Array;
+  /** The page has every key below this position; null if there are no more. */
+  readonly next: number | null;
+}
+
+export type ChangedKeys = readonly { readonly bucket: string; readonly key: Key }[];
+
+export type TransferAnswer = readonly string[] | Page | ChangedKeys;
+
+interface Tracker {
+  readonly storage: Storage;
+  readonly changes: Changes;
+  /** The list that is being fetched. */
+  pending: Iterator<ChangedKeys[number]> | null;
+}
+
+export class TransferServer {
+  readonly #self: Self;
+  readonly #replica: Replica;
+  /** By the pid of the client. */
+  readonly #trackers: Map<string, Tracker> = new Map();
+  readonly #writer: TermWriter = new TermWriter(2 * PAGE_BYTES);
+
+  constructor(self: Self, replica: Replica) {
+    this.#self = self;
+    this.#replica = replica;
+  }
+
+  /** Null if this node cannot serve as that source. */
+  answer(client: Pid, expected: Expectation, query: TransferQuery): TransferAnswer | null {
+    const { storage, saved } = this.#replica;
+    const isSealed = saved.config?.epoch === expected.epoch;
+    if (!storage?.isOpen || !isSealed || saved.id !== expected.id || saved.syncedEpoch < expected.syncedEpoch) return null;
+    if (query.kind === 'page') return this.#page(storage.tables.get(query.bucket), query);
+    if (query.kind === 'changes') return this.#changes(storage, client);
+    if (query.track && !this.#trackers.has(client.key)) {
+      const changes: Changes = new Map();
+      storage.trackers.add(changes);
+      this.#trackers.set(client.key, { storage, changes, pending: null });
+      this.#self.monitor(client);
+    }
+    return [...storage.tables.keys()];
+  }
+
+  onDown({ key }: Pid): void {
+    const tracker = this.#trackers.get(key);
+    tracker?.storage.trackers.delete(tracker.changes);
+    this.#trackers.delete(key);
+  }
+
+  #page(table: Table | undefined, { from, keys }: TransferQuery & { kind: 'page' }): Page {
+    const writer = this.#writer;
+    writeBallot(writer, table?.acceptor.floor ?? ZERO);
+    if (table === undefined) return { bytes: writer.take(), next: null };
+    const stored = table.acceptor.keys;
+    let last = -1;
+    for (const [position, key] of keys?.entries() ?? stored.keysFrom(from)) {
+      if (position > last && last >= 0 && writer.position >= PAGE_BYTES) return { bytes: writer.take(), next: position };
+      const entry = stored.peek(key);
+      if (entry === undefined) continue;
+      writeCount(writer, (last = position));
+      writeEntry(writer, key, entry);
+    }
+    return { bytes: writer.take(), next: null };
+  }
+
+  #changes(storage: Storage, client: Pid): ChangedKeys | null {
+    const tracker = this.#trackers.get(client.key);
+    // After a recovery, changes may be missing.
+    if (tracker?.storage !== storage) return null;
+    if (tracker.pending === null) {
+      tracker.pending = keysIn([...tracker.changes]);
+      tracker.changes.clear();
+    }
+    const part: ChangedKeys[number][] = [];
+    for (let bytes = 0; bytes < PAGE_BYTES; ) {
+      const next = tracker.pending.next();
+      if (next.done === true) break;
+      part.push(next.value);
+      bytes += next.value.bucket.length + next.value.key.length;
+    }
+    if (part.length === 0) tracker.pending = null;
+    return part;
+  }
+}
+
+function* keysIn(changes: readonly [string, Map<Key, true>][]): Generator<ChangedKeys[number]> {
+  for (const [bucket, keys] of changes) for (const key of keys.keys()) yield { bucket, key };
+}

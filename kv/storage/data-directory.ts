@@ -1,0 +1,150 @@
+/**
+ * The data directory of a node. One OS process at a time has it open, because two would vote twice.
+ *
+ *   hard-state      the member's id, its configuration and its vote (hard-state.ts)
+ *   lock-*          the socket of the process that has it open (directory-lock.ts)
+ *   buckets/        the tables (files.ts)
+ */
+import { join } from 'node:path';
+import { realEnv, type Env, type Folder } from '../../runtime/index.ts';
+import { io, makeFolder, openFolder, syncFolder } from '../../runtime/internal.ts';
+import { DirectoryInUse, isLockThere, lockDirectory, type DirectoryLock } from './directory-lock.ts';
+import { storageError, unusable } from './error-messages.ts';
+import { generationOf, TableFiles } from './files.ts';
+import type { HardState } from './hard-state.ts';
+import { readJson, writeJson } from './json-file.ts';
+import { withTimeout } from './timeout.ts';
+
+const HARD_STATE = 'hard-state';
+const TABLES = 'buckets';
+/** Development versions kept their state in this file. */
+const OLD_HARD_STATE = 'record.json';
+/** The previous OS process may still be exiting. */
+const LOCK_POLLS = 10;
+
+export class DataDirectory {
+  readonly path: string;
+  readonly #env: Env;
+  readonly #folder: Folder;
+  readonly #lock: DirectoryLock | null;
+
+  /** Creates the directory if it is missing. Rejects with `state_in_use` and `state_unusable`. */
+  static async open(path: string, env: Env): Promise<DataDirectory> {
+    // A simulated disk has only one user.
+    return new DataDirectory(path, env, env.folder === undefined ? await lock(path) : null);
+  }
+
+  private constructor(path: string, env: Env, held: DirectoryLock | null) {
+    this.path = path;
+    this.#env = env;
+    this.#folder = folderAt(path, env);
+    this.#lock = held;
+  }
+
+  tableFiles(generation: number): TableFiles {
+    return new TableFiles(folderAt(join(this.path, TABLES), this.#env), generation);
+  }
+
+  /** Null for a new directory. Rejects with `state_damaged`, `state_foreign` and errors of the file system. */
+  async load(): Promise<HardState | null> {
+    const names = await this.#folder.list();
+    if (names.includes(HARD_STATE)) {
+      // The previous process may have been killed between the rename and the sync.
+      await this.#folder.sync();
+      return readJson(this.#folder, HARD_STATE);
+    }
+    if (names.includes(OLD_HARD_STATE)) throw storageError('unsupported_format', { path: this.path });
+    if ((await tableFilesIn(this.path, this.#env)).length === 0) return null;
+    throw storageError('hard_state_missing', { path: join(this.path, HARD_STATE), command: resetCommand(this.path) });
+  }
+
+  /** Calls must not overlap. After a failure, the directory has either the old or the new state. */
+  async save(hard: HardState): Promise<void> {
+    // A file that is written to an empty mount point is hidden when the volume returns, and the node would vote twice.
+    if (this.#lock !== null && !(await isLockThere(this.path, this.#lock.name)))
+      throw storageError('directory_gone', { path: this.path });
+    await writeJson(this.#folder, HARD_STATE, hard);
+  }
+
+  async close(): Promise<void> {
+    await this.#lock?.release();
+  }
+}
+
+function folderAt(path: string, env: Env): Folder {
+  return env.folder?.(path) ?? openFolder(path, () => env.now());
+}
+
+async function tableFilesIn(path: string, env: Env): Promise<string[]> {
+  return (await folderAt(join(path, TABLES), env).list()).filter((name) => generationOf(name) !== null);
+}
+
+async function lock(path: string): Promise<DirectoryLock> {
+  try {
+    await withTimeout(makeFolder(path), realEnv);
+    const locked = lockDirectory(path);
+    return await withTimeout(locked, realEnv, LOCK_POLLS).catch((error: unknown) => {
+      locked.then((late) => late.release()).catch(() => undefined);
+      throw error;
+    });
+  } catch (error) {
+    if (error instanceof DirectoryInUse) throw storageError('directory_in_use', { path, pid: error.pid });
+    throw unusable(path, error);
+  }
+}
+
+/** The command that empties the directory, quoted for a shell. */
+export function resetCommand(path: string): string {
+  const quoted = /^[\w@%/.-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
+  return `quorate reset --data-dir ${quoted}`;
+}
+
+export interface DirectoryContents {
+  /** The node that opened it last; null if the hard state is missing or unreadable. */
+  readonly node: string | null;
+  /** Whether it may hold keys. */
+  readonly hasData: boolean;
+}
+
+/** Null if there is no node's state at the path. It also works while the node runs. Rejects with `state_unusable`. */
+export async function inspectDataDirectory(path: string): Promise<DirectoryContents | null> {
+  try {
+    const folder = folderAt(path, realEnv);
+    const hasTables = (await tableFilesIn(path, realEnv)).length > 0;
+    if (!hasTables && !(await folder.list()).includes(HARD_STATE)) return null;
+    const hard = await readJson<HardState>(folder, HARD_STATE).catch(() => null);
+    // A node that has never been a member has only empty table files.
+    const isUnused = hard?.syncedEpoch === 0 && hard.generation === 1;
+    return { node: hard?.name ?? null, hasData: hasTables && !isUnused };
+  } catch (error) {
+    throw unusable(path, error);
+  }
+}
+
+/**
+ * Deletes the keys and the cluster membership in the data directories of stopped nodes. Other files stay. It locks all
+ * of the directories first, so it deletes nothing if it rejects with `state_in_use`. It also rejects with
+ * `state_unusable`.
+ *
+ * ```ts
+ * await resetDataDirectories([defaultDataDir('n1@127.0.0.1')]);
+ * ```
+ */
+export async function resetDataDirectories(paths: readonly string[]): Promise<void> {
+  const locks = await Promise.allSettled(paths.map(lock));
+  try {
+    for (const one of locks) if (one.status === 'rejected') throw one.reason;
+    for (const path of paths) await removeState(path).catch((error: unknown) => Promise.reject(unusable(path, error)));
+  } finally {
+    for (const one of locks) if (one.status === 'fulfilled') await one.value.release();
+  }
+}
+
+/** If this is interrupted, the node refuses to start until it has been repeated. */
+async function removeState(path: string): Promise<void> {
+  const tables = await tableFilesIn(path, realEnv);
+  for (const name of [HARD_STATE, `${HARD_STATE}.new`]) await io.remove(join(path, name));
+  await syncFolder(path);
+  for (const name of tables) await io.remove(join(path, TABLES, name));
+  await io.rmdir(join(path, TABLES)).catch(() => undefined);
+}

@@ -1,0 +1,37 @@
+/** Small files that are replaced atomically: a line with a checksum, followed by JSON. */
+import { createHash } from 'node:crypto';
+import type { Folder } from '../../runtime/index.ts';
+import { storageError } from './error-messages.ts';
+
+/** The version of all files in a data directory. */
+const FORMAT = 3;
+
+/** After a crash, the file has either its old or its new content. */
+export async function writeJson(folder: Folder, name: string, value: unknown): Promise<void> {
+  const body = JSON.stringify({ format: FORMAT, value });
+  const file = await folder.create(`${name}.new`);
+  try {
+    await file.write(Buffer.from(`${checksum(body)}\n${body}`));
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await folder.rename(`${name}.new`, name);
+  await folder.sync();
+}
+
+/** Rejects with `state_damaged` if the checksum is wrong, and with `state_foreign` if the format is unknown. */
+export async function readJson<T>(folder: Folder, name: string): Promise<T> {
+  const path = `${folder.place}/${name}`;
+  const file = await folder.open(name);
+  const text = Buffer.from(await file.read(0, file.size).finally(() => file.close())).toString();
+  const body = text.slice(text.indexOf('\n') + 1);
+  if (text !== `${checksum(body)}\n${body}`) throw storageError('file_corrupt', { path });
+  const { format, value } = JSON.parse(body) as { format: unknown; value: T };
+  if (format !== FORMAT) throw storageError('unsupported_format', { path });
+  return value;
+}
+
+function checksum(body: string): string {
+  return createHash('sha256').update(body).digest('hex');
+}

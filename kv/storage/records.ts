@@ -1,0 +1,151 @@
+/**
+ * The records of the write-ahead log and of checkpoints. Each record states the new value of something, so applying
+ * it twice does no harm.
+ */
+import { TermWriter } from '../../runtime/internal.ts';
+import type { StoredRecord } from '../paxos/acceptor.ts';
+import type { Ballot, Key } from '../paxos/messages.ts';
+import { readEntry, writeEntry } from './entry-fields.ts';
+import { FieldReader, malformed, readBallot, readCount, readText, writeBallot, writeCount, writeText } from './fields.ts';
+import type { LogPosition, TableInfo } from './files.ts';
+import type { Cursor } from './keys/block.ts';
+import { writeEntryAt } from './keys/shards.ts';
+
+const CREATE = 1;
+const SELECT = 2;
+const ENTRY = 3;
+const FORGOTTEN = 4;
+const CHOSEN = 5;
+const DOUBT = 6;
+const FLOOR = 7;
+const AFTER = 8;
+const END = 9;
+
+export type TableRecord =
+  | StoredRecord
+  | { readonly kind: 'floor'; readonly floor: Ballot; readonly clock: number }
+  /** It may be lost. It only spares the member from settling every key after a restart. */
+  | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot }
+  /** The member has given up a lock request of that run of a node (PROTOCOL.md, 10.7). */
+  | { readonly kind: 'doubt'; readonly node: string; readonly life: Ballot };
+
+/** Encodes the records of one batch. */
+export class RecordWriter {
+  readonly #writer: TermWriter = new TermWriter(64 * 1024);
+  /** The table that the following records belong to; 0 at the start of a batch. */
+  #table = 0;
+
+  get size(): number {
+    return this.#writer.position;
+  }
+
+  take(): Uint8Array {
+    this.#table = 0;
+    return this.#writer.take();
+  }
+
+  /** Appends a batch that has been encoded before. */
+  batch(content: Uint8Array): void {
+    this.#table = 0;
+    this.#writer.bytes(content);
+  }
+
+  create({ id, bucket, createdEpoch }: TableInfo): void {
+    this.#writer.u8(CREATE);
+    writeCount(this.#writer, id);
+    this.#writer.term(bucket);
+    writeCount(this.#writer, createdEpoch);
+  }
+
+  record(table: number, record: TableRecord): void {
+    const writer = this.#select(table);
+    switch (record.kind) {
+      case 'entry':
+        writer.u8(ENTRY);
+        return writeEntry(writer, record.key, record.entry);
+      case 'forgotten':
+        writer.u8(FORGOTTEN);
+        writeText(writer, record.key);
+        return writeBallot(writer, record.floor);
+      case 'floor':
+        writer.u8(FLOOR);
+        writeBallot(writer, record.floor);
+        return writeCount(writer, record.clock);
+      case 'chosen':
+        writer.u8(CHOSEN);
+        writeText(writer, record.key);
+        return writeBallot(writer, record.acceptedAt);
+      case 'doubt':
+        writer.u8(DOUBT);
+        writer.term(record.node);
+        return writeBallot(writer, record.life);
+    }
+  }
+
+  /** The same as an `entry` record, without decoding the entry. */
+  entryAt(table: number, cursor: Cursor): void {
+    this.#select(table).u8(ENTRY);
+    writeEntryAt(this.#writer, cursor);
+  }
+
+  /** Begins a log segment: the log was synced up to this position. */
+  after({ segment, batches }: LogPosition): void {
+    this.#writer.u8(AFTER);
+    writeCount(this.#writer, segment);
+    writeCount(this.#writer, batches);
+  }
+
+  /** Ends a checkpoint. */
+  end(): void {
+    this.#writer.u8(END);
+  }
+
+  #select(table: number): TermWriter {
+    if (table !== this.#table) {
+      this.#writer.u8(SELECT);
+      writeCount(this.#writer, (this.#table = table));
+    }
+    return this.#writer;
+  }
+}
+
+/** Receives the records of a batch. */
+export interface Replay {
+  create(info: TableInfo): void;
+  record(table: number, record: TableRecord): void;
+  after(position: LogPosition): void;
+  end(): void;
+}
+
+/** Throws `bad_frame`. */
+export function readRecords(content: Uint8Array, replay: Replay): void {
+  const reader = new FieldReader(content, undefined, true);
+  for (let table = 0; !reader.isAtEnd; ) {
+    const kind = reader.u8();
+    if (kind === SELECT) table = readCount(reader);
+    else if (kind === CREATE)
+      replay.create({ id: readCount(reader), bucket: String(reader.term()), createdEpoch: readCount(reader) });
+    else if (kind === AFTER) replay.after({ segment: readCount(reader), batches: readCount(reader) });
+    else if (kind === END) replay.end();
+    else replay.record(table, readTableRecord(kind, reader));
+  }
+}
+
+function readTableRecord(kind: number, reader: FieldReader): TableRecord {
+  switch (kind) {
+    case ENTRY: {
+      const [key, entry] = readEntry(reader);
+      return { kind: 'entry', key, entry };
+    }
+    case FORGOTTEN:
+      return { kind: 'forgotten', key: readText(reader), floor: readBallot(reader) };
+    case FLOOR:
+      return { kind: 'floor', floor: readBallot(reader), clock: readCount(reader) };
+    case CHOSEN:
+      return { kind: 'chosen', key: readText(reader), acceptedAt: readBallot(reader) };
+    case DOUBT:
+      return { kind: 'doubt', node: String(reader.term()), life: readBallot(reader) };
+    default:
+      throw malformed('an unknown record');
+  }
+}

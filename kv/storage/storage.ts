@@ -1,0 +1,163 @@
+/**
+ * The tables of a member, one per bucket. They live on the thread of the cluster service. A memory node has the same
+ * tables without a journal.
+ */
+import type { Env } from '../../runtime/index.ts';
+import { KeyMap } from '../key-map.ts';
+import type { Key, Member } from '../paxos/messages.ts';
+import { floorAfterLoss } from '../paxos/transfer.ts';
+import type { TableFiles } from './files.ts';
+import { destroyedEpoch, type ClusterConfig } from './hard-state.ts';
+import { Journal } from './journal.ts';
+import type { TableRecord } from './records.ts';
+import { NOTHING_RECOVERED, recover, type Recovered } from './recovery.ts';
+import { Table } from './table.ts';
+
+/** While more than this waits for the disk, the member takes no new values. */
+const PENDING_BYTES_MAX = 256 * 2 ** 20;
+
+/** The keys that have changed, by bucket. */
+export type Changes = Map<string, Map<Key, true>>;
+
+export interface StorageOptions {
+  readonly me: Member;
+  readonly env: Env;
+  /** Null keeps the tables in memory only. */
+  readonly files: TableFiles | null;
+  /** Called once if the storage fails. It has stopped voting by then, and must be closed. */
+  readonly onError: (error: unknown) => void;
+  readonly onProgress?: () => void;
+  /** For tests: the least amount of obsolete data that starts a compaction. */
+  readonly wasteBytesMin?: number;
+}
+
+export class Storage {
+  /** Each of these is told about every changed key, for a node that is copying the tables (PROTOCOL.md, 7.9). */
+  readonly trackers: Set<Changes> = new Set();
+  readonly #options: StorageOptions;
+  readonly #tables: Map<string, Table> = new Map();
+  #journal: Journal | null = null;
+  #config: ClusterConfig | null = null;
+  #syncedEpoch = 0;
+  #isOpen = true;
+
+  /** Starts with no tables, and removes any files of the same generation. */
+  static async create(options: StorageOptions): Promise<Storage> {
+    await options.files?.remove((_, isOwnGeneration) => isOwnGeneration);
+    return new Storage(options).#open(NOTHING_RECOVERED);
+  }
+
+  /** Rejects with `state_damaged` if the files are incomplete or corrupt, and with errors of the file system. */
+  static async recover(options: StorageOptions & { readonly files: TableFiles }): Promise<Storage> {
+    const { files, me, env, onProgress = () => undefined } = options;
+    return new Storage(options).#open(await recover(files, me, env, onProgress));
+  }
+
+  private constructor(options: StorageOptions) {
+    this.#options = options;
+  }
+
+  async #open(recovered: Recovered): Promise<this> {
+    const { files, env, wasteBytesMin } = this.#options;
+    if (files === null) return this;
+    this.#journal = await Journal.open({ files, env, wasteBytesMin, onError: (error) => this.fail(error) }, recovered);
+    for (const table of recovered.tables) {
+      // A bucket that was destroyed and used again has two tables until the next compaction.
+      this.#destroy(table.info.bucket);
+      this.#tables.set(table.info.bucket, table);
+    }
+    return this;
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  get isDurable(): boolean {
+    return this.#journal !== null;
+  }
+
+  get pendingBytes(): number {
+    return this.#journal?.pendingBytes ?? 0;
+  }
+
+  get isOverloaded(): boolean {
+    return this.pendingBytes > PENDING_BYTES_MAX;
+  }
+
+  get tables(): ReadonlyMap<string, Table> {
+    return this.#tables;
+  }
+
+  /** The table of a bucket, which is created if necessary. Null before the first `adopt`, and after the end. */
+  tableOf(bucket: string): Table | null {
+    const config = this.#config;
+    if (config === null || !this.#isOpen) return null;
+    const known = this.#tables.get(bucket);
+    if (known !== undefined) return known;
+    const id = this.#journal?.takeTableId() ?? 0;
+    const table = new Table({ id, bucket, createdEpoch: config.epoch }, this.#options.me);
+    table.adopt(config, this.#syncedEpoch);
+    table.acceptor.floor = floorAfterLoss(Math.max(config.resetEpoch, destroyedEpoch(config, bucket)));
+    this.#tables.set(bucket, table);
+    this.#journal?.add(table);
+    this.record(table, { kind: 'floor', floor: table.acceptor.floor, clock: 0 });
+    return table;
+  }
+
+  /** Seals all tables at once (PROTOCOL.md, 7.3). Both arguments must already be durable in the hard state. */
+  adopt(config: ClusterConfig, syncedEpoch: number): void {
+    if (!this.#isOpen || (config === this.#config && syncedEpoch === this.#syncedEpoch)) return;
+    this.#config = config;
+    this.#syncedEpoch = syncedEpoch;
+    for (const { bucket, epoch } of config.destroyed) {
+      if ((this.#tables.get(bucket)?.info.createdEpoch ?? Infinity) < epoch) this.#destroy(bucket);
+    }
+    for (const table of this.#tables.values()) table.adopt(config, syncedEpoch);
+  }
+
+  /** Logs a change that has just been made to a table. */
+  record(table: Table, record: TableRecord): void {
+    if (!this.#isOpen) return;
+    this.#journal?.record(table, record);
+    if (this.trackers.size === 0 || (record.kind !== 'entry' && record.kind !== 'forgotten')) return;
+    const { bucket } = table.info;
+    for (const changes of this.trackers) {
+      const keys = changes.get(bucket) ?? new KeyMap<true>();
+      changes.set(bucket, keys.set(record.key, true));
+    }
+  }
+
+  /** Calls back when all changes so far would survive a power loss; never, if the storage fails first. */
+  whenSynced(callback: () => void): void {
+    if (!this.#isOpen) return;
+    if (this.#journal === null) callback();
+    else this.#journal.whenSynced(callback);
+  }
+
+  /** Stops voting, because the disk has failed or a table cannot be trusted any more. */
+  fail(error: unknown): void {
+    if (!this.#isOpen) return;
+    this.#retire();
+    this.#options.onError(error);
+  }
+
+  /** Stops voting at once. Resolves when no file operation is in progress any more, and never rejects. */
+  async close(): Promise<void> {
+    this.#retire();
+    await this.#journal?.close();
+  }
+
+  #retire(): void {
+    this.#isOpen = false;
+    for (const table of this.#tables.values()) table.retire();
+  }
+
+  #destroy(bucket: string): void {
+    const table = this.#tables.get(bucket);
+    if (table === undefined) return;
+    table.retire();
+    this.#tables.delete(bucket);
+    this.#journal?.destroy(table);
+  }
+}

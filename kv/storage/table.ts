@@ -1,0 +1,87 @@
+/**
+ * What a member holds for one bucket. The table belongs to the node's storage and outlives the bucket's supervision
+ * tree, so an empty table always means that the member has never promised anything (PROTOCOL.md, 7).
+ */
+import { createAcceptor, type Acceptor } from '../paxos/acceptor.ts';
+import { maxBallot, sameBallot, ZERO } from '../paxos/ballot.ts';
+import type { Ballot, Config, Member } from '../paxos/messages.ts';
+import { adopt } from '../paxos/transfer.ts';
+import type { TableInfo } from './files.ts';
+import { KeyTable } from './keys/key-table.ts';
+import type { TableRecord } from './records.ts';
+
+/** The lock requests of one run of a node that this member has given up (PROTOCOL.md, 10.7). */
+export interface Doubts {
+  readonly lives: Ballot[];
+  /** When the last one was added. */
+  atMs: number;
+}
+
+/** An acceptor whose keys are packed. */
+export interface StoredAcceptor extends Acceptor {
+  readonly keys: KeyTable;
+}
+
+export class Table {
+  readonly info: TableInfo;
+  readonly acceptor: StoredAcceptor;
+  readonly doubts: Map<string, Doubts> = new Map();
+  /** It increases whenever the bucket's acceptor process must start over with this table. */
+  revision = 0;
+  /** The newest checkpoint: its log segment, and `keys.bytes` when it was written. */
+  checkpoint: { readonly segment: number; readonly bytes: number } | null = null;
+
+  constructor(info: TableInfo, me: Member) {
+    this.info = info;
+    this.acceptor = createAcceptor(me, true, new KeyTable()) as StoredAcceptor;
+  }
+
+  adopt(config: Config, syncedEpoch: number): void {
+    const { acceptor } = this;
+    const { config: before, active, isComplete } = acceptor;
+    adopt(acceptor, config, syncedEpoch);
+    // A quorum may be smaller now, so observations must be made again (10.13).
+    const mayHaveShrunk = before !== null && (config.size < before.size || config.epoch > before.epoch + 1);
+    if (mayHaveShrunk || acceptor.active !== active || acceptor.isComplete !== isComplete) this.revision += 1;
+  }
+
+  /** The table is not used any more. */
+  retire(): void {
+    this.acceptor.active = false;
+    this.revision += 1;
+  }
+
+  /** Applies a record that was read from disk. */
+  replay(record: TableRecord, nowMs: number): void {
+    const { acceptor } = this;
+    switch (record.kind) {
+      case 'entry':
+        acceptor.keys.set(record.key, record.entry);
+        return this.#raise(ZERO, record.entry.promised.round);
+      case 'forgotten':
+        acceptor.keys.delete(record.key);
+        return this.#raise(record.floor, record.floor.round);
+      case 'floor':
+        return this.#raise(record.floor, record.clock);
+      case 'chosen': {
+        const entry = acceptor.keys.get(record.key);
+        if (entry !== undefined && sameBallot(entry.acceptedAt, record.acceptedAt)) entry.chosen = true;
+        return;
+      }
+      case 'doubt':
+        return this.addDoubt(record.node, record.life, nowMs);
+    }
+  }
+
+  addDoubt(node: string, life: Ballot, nowMs: number): void {
+    const doubts = this.doubts.get(node) ?? { lives: [], atMs: nowMs };
+    doubts.lives.push(life);
+    doubts.atMs = nowMs;
+    this.doubts.set(node, doubts);
+  }
+
+  #raise(floor: Ballot, clock: number): void {
+    this.acceptor.floor = maxBallot(this.acceptor.floor, floor);
+    this.acceptor.clock = Math.max(this.acceptor.clock, clock);
+  }
+}
