@@ -3,8 +3,25 @@
  * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
  * all nodes. A durable bucket keeps them until `Bucket.destroy`.
  */
-import { BadArgumentError, isAtom, QuorateError, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
-import { assertFlags, assertKnown, describeCopies, describeValue, nameAtom, presentEnv, withScheduler } from '../../runtime/internal.ts';
+import {
+  BadArgumentError,
+  isAtom,
+  QuorateError,
+  type Atom,
+  type Env,
+  type Pid,
+  type Placement,
+  type Self,
+} from '../../runtime/index.ts';
+import {
+  assertFlags,
+  assertKnown,
+  describeCopies,
+  describeValue,
+  nameAtom,
+  presentEnv,
+  withScheduler,
+} from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
 import { acceptorName } from '../server/bucket-names.ts';
@@ -87,8 +104,14 @@ function checkStorage(bucket: string, options: BucketOptions): void {
 }
 
 /** The tables are on the system thread, so the bucket runs there. Redis clients cannot leave the caller's thread. */
-function startOptions({ bucket, name = bucket, storage, env }: CheckedBucketOptions): { name?: string; thread?: Placement } {
-  return { ...(name === null ? {} : { name }), ...(storage === undefined && env === undefined ? { thread: 'system' } : {}) };
+function startOptions({ bucket, name = bucket, storage, env }: CheckedBucketOptions): {
+  name?: string;
+  thread?: Placement;
+} {
+  return {
+    ...(name === null ? {} : { name }),
+    ...(storage === undefined && env === undefined ? { thread: 'system' } : {}),
+  };
 }
 
 export const Bucket: {

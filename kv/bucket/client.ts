@@ -9,7 +9,19 @@ import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
 import { acceptorName, learnerName, proposerName, standInName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
-import { ABSENT, cancelTerm, ENDED, isOutcomesTerm, LOST, pushRun, readOutcomes, runTerm, type OperationRequest, type Settle, type Settled } from './requests.ts';
+import {
+  ABSENT,
+  cancelTerm,
+  ENDED,
+  isOutcomesTerm,
+  LOST,
+  pushRun,
+  readOutcomes,
+  runTerm,
+  type OperationRequest,
+  type Settle,
+  type Settled,
+} from './requests.ts';
 
 /** How much longer than its deadline an operation waits for the thread of the proposer. */
 const GRACE_MS = 1000;

@@ -21,7 +21,27 @@ import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../pa
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { isCount } from '../server/shape.ts';
 import { readHolding, writeHolding } from '../storage/entry-fields.ts';
-import { FieldReader, malformed, readBallot, readCell, readCount, readFlag, readLifetime, readList, readObservation, readText, roundMaxOf, writeBallot, writeCell, writeCount, writeFlag, writeLifetime, writeList, writeObservation, writeText } from '../storage/fields.ts';
+import {
+  FieldReader,
+  malformed,
+  readBallot,
+  readCell,
+  readCount,
+  readFlag,
+  readLifetime,
+  readList,
+  readObservation,
+  readText,
+  roundMaxOf,
+  writeBallot,
+  writeCell,
+  writeCount,
+  writeFlag,
+  writeLifetime,
+  writeList,
+  writeObservation,
+  writeText,
+} from '../storage/fields.ts';
 import { assertCell } from '../storage/storable.ts';
 
 /** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */

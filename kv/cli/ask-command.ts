@@ -1,5 +1,6 @@
 /** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
 import { realEnv } from '../../runtime/index.ts';
+import type { ClusterRequest } from '../membership/state.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { counted } from '../server/list-names.ts';
 import { atAnyMember, demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
@@ -30,7 +31,7 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
 }
 
 /** Resolves with the status afterwards. */
-function carryOut(first: Asking, request: Request, timeoutMs: number): Promise<ClusterStatus> {
+function carryOut(first: Asking, request: ClusterRequest, timeoutMs: number): Promise<ClusterStatus> {
   let until: number | undefined;
   const attempt = async (asking: Asking): Promise<ClusterStatus> => {
     const now = Math.floor(realEnv.now());
@@ -71,7 +72,7 @@ function tellIfReplaced({ leaving, joining }: ReplaceCommand, { members }: Clust
   );
 }
 
-function requestOf(command: AskCommand): { readonly request: Request; readonly timeoutMs: number } | null {
+function requestOf(command: AskCommand): { readonly request: ClusterRequest; readonly timeoutMs: number } | null {
   switch (command.command) {
     case 'status':
       return null;

@@ -3,10 +3,19 @@
  * data directory to the first node that answers.
  */
 import { hostname } from 'node:os';
-import { hasCode, LocalNode, QuorateError, realEnv, type Atom, type ResolveNode, type TupleOf } from '../../runtime/index.ts';
+import {
+  hasCode,
+  LocalNode,
+  QuorateError,
+  realEnv,
+  type Atom,
+  type ResolveNode,
+  type TupleOf,
+} from '../../runtime/index.ts';
 import { createEpmd, hostOf, isHeldUp, nameAtom, runProcess, tcpTransport, tuple2 } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
+import type { ClusterRequest } from '../membership/state.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
 import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
@@ -138,7 +147,9 @@ export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS):
 
 /** A node knows only its own connections: a cut between two members that it reaches is told by these, in words. */
 export async function findCuts(asking: Asking, status: ClusterStatus): Promise<string[]> {
-  const others = membersIn(status.configuration, 'active', 'merging', 'restarted').filter((one) => one !== status.node);
+  const others = membersIn(status.configuration, 'voting', 'catching_up', 'failed').filter(
+    (one) => one !== status.node,
+  );
   if (others.length < 2) return [];
   await asking.node.scheduler.outside.reserveNames([asking.name, ...others].map(nameAtom));
   const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, BESIDES_MS).catch(() => null)));
@@ -151,7 +162,7 @@ export async function findCuts(asking: Asking, status: ClusterStatus): Promise<s
 }
 
 /** Resolves when it is done. Rejects with `refused`. */
-export async function demand({ node, name }: Asking, request: Request, timeoutMs: number): Promise<void> {
+export async function demand({ node, name }: Asking, request: ClusterRequest, timeoutMs: number): Promise<void> {
   const call = { kind: 'request', request, timeoutMs } as const;
   const answer = await calling(
     name,
@@ -161,7 +172,7 @@ export async function demand({ node, name }: Asking, request: Request, timeoutMs
       ),
     '; steps that were taken stay, and the members may finish it: see quorate status',
   );
-  if (!answer.ok) throw new CommandError('refused', answer.message);
+  if (answer !== null) throw new CommandError('refused', answer.message);
 }
 
 async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Promise<T> {

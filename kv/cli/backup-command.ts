@@ -3,11 +3,10 @@ import { realEnv } from '../../runtime/index.ts';
 import { openBackup, writeBackup, type BackupEntry } from '../backup/file.ts';
 import { readBucket, TIMEOUT_MS } from '../backup/read-store.ts';
 import { restoreBackup } from '../backup/restore.ts';
-import { counted } from '../server/list-names.ts';
-import { isRun } from '../membership/status.ts';
 import { StoreError } from '../errors.ts';
 import { nodeError } from '../node/error-messages.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
+import { counted } from '../server/list-names.ts';
 import { statusAt } from './asking.ts';
 import type { BackupCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
@@ -85,9 +84,7 @@ async function runJob(command: BackupCommand, work: (job: Job) => Promise<Report
   const stoppedBuckets: string[] = [];
   const guest = await startGuest(command, undefined, async (asking) => {
     const status = await statusAt(asking);
-    for (const one of status.buckets)
-      (one.notRunHere === true && !isRun(one) ? stoppedBuckets : buckets).push(one.bucket);
-    buckets.push(...(status.unfounded ?? []));
+    for (const { bucket, nodes } of status.buckets) (nodes.length === 0 ? stoppedBuckets : buckets).push(bucket);
     return buckets.map((bucket) => ({ bucket }));
   });
   const interrupt = new AbortController();

@@ -1,6 +1,6 @@
 /** What the arguments of the command come to: one shape for each command. */
-import type { BucketStorage } from '../bucket/context.ts';
 import type { Discovery } from '../node/discovery.ts';
+import type { StorageKind } from '../storage/hard-state.ts';
 import type { Serve } from './checks.ts';
 
 export interface TourCommand {
@@ -27,7 +27,7 @@ export interface NodeCommand {
   /** False: all nodes listen on `port`. */
   readonly hasEpmd: boolean;
   readonly dataDir: string | undefined;
-  readonly storage: BucketStorage;
+  readonly storage: StorageKind;
   readonly waitMs: number;
   readonly json: boolean;
 }

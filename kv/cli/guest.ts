@@ -48,9 +48,17 @@ export async function startGuest(
   try {
     const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
     const { clusterSize, members } = await waitForFounding(asking, quorumMs);
-    const options = { clusterSize, founders: [], join: members, dataDir: null, mayFound: false };
+    const options = {
+      clusterSize,
+      founders: [],
+      join: members,
+      dataDir: null,
+      mayFound: false,
+      replaceAfterMs: Infinity,
+      takesAnySize: true,
+    };
     const buckets = await bucketsOf(asking);
-    const root = await startClusterRoot(node, { options, buckets, locks: times });
+    const root = await startClusterRoot(node, { options, storage: 'memory', buckets, locks: times });
     if (buckets.some(({ bucket }) => bucket === LOCK_BUCKET)) await waitForLocks(node, quorumMs);
     return {
       node,

@@ -4,7 +4,18 @@
  * stops the holders here when no quorum has heard it for too long.
  */
 import { isDown, type Pid, type Ref, type Self } from '../../runtime/index.ts';
-import { CallError, callServer, Next, replyTo, type Call, type CallResult, type CastResult, type ChildSpec, type From, type InitResult } from '../../supervisors/index.ts';
+import {
+  CallError,
+  callServer,
+  Next,
+  replyTo,
+  type Call,
+  type CallResult,
+  type CastResult,
+  type ChildSpec,
+  type From,
+  type InitResult,
+} from '../../supervisors/index.ts';
 import { Attachment } from '../bucket/attach.ts';
 import { readBeaten } from '../bucket/beats.ts';
 import { takePart, type BucketContext } from '../bucket/context.ts';

@@ -104,6 +104,6 @@ export class Pulse {
   }
 }
 
-function nameOf({ id, boot }: Member): string {
-  return `${id} ${boot}`;
+function nameOf({ id }: Member): string {
+  return id;
 }

@@ -1,12 +1,20 @@
 /** Sends a request to the cluster service of this node, and waits for its outcome. */
 import { Exit, QuorateError, realEnv, type Self } from '../../runtime/index.ts';
-import { assertKnown, errorFactory, invalidArgument, onAbort, runProcess, withScheduler } from '../../runtime/internal.ts';
+import {
+  assertKnown,
+  errorFactory,
+  invalidArgument,
+  onAbort,
+  runProcess,
+  withScheduler,
+} from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { aborted, StoreError } from '../errors.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
 import { randomId } from '../server/random-id.ts';
 import { ClusterServer } from './cluster-server.ts';
 import { MEMBERSHIP_ERRORS, refusal } from './error-messages.ts';
+import type { ClusterRequest } from './state.ts';
 
 const REQUEST_MS = 60_000;
 /** How long the answer may take after the service has given up. */
@@ -19,11 +27,12 @@ export interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
-export async function request(operation: string, wanted: Request, options: RequestOptions = {}): Promise<void> {
+export async function request(operation: string, wanted: ClusterRequest, options: RequestOptions = {}): Promise<void> {
   assertKnown(options, { timeoutMs: true, signal: true }, operation);
   const { timeoutMs = REQUEST_MS, signal } = options;
   if (signal?.aborted === true) throw aborted('not-applied');
-  if (!Number.isFinite(timeoutMs) || timeoutMs < 0) throw invalidArgument(operation, 'timeoutMs', 'a number >= 0', timeoutMs);
+  if (!Number.isFinite(timeoutMs) || timeoutMs < 0)
+    throw invalidArgument(operation, 'timeoutMs', 'a number >= 0', timeoutMs);
   const token = randomId(realEnv);
   const call = { kind: 'request', request: wanted, timeoutMs, token } as const;
   const asked = askService((self) => ClusterServer.call(CLUSTER, call, { self, timeoutMs: timeoutMs + ANSWER_MS }));
@@ -43,7 +52,10 @@ export async function askService<T>(ask: (self: Self) => Promise<T>): Promise<T>
   } catch (error) {
     if (!(error instanceof CallError) || error.code === 'timeout') throw error;
     if (error.code === 'noproc') throw errorFactory(MEMBERSHIP_ERRORS)('no_cluster', {});
-    const { message, details } = refusal(error.why === Exit.shutdown ? 'stopped_during_request' : 'service_exited_during_request', {});
+    const { message, details } = refusal(
+      error.why === Exit.shutdown ? 'stopped_during_request' : 'service_exited_during_request',
+      {},
+    );
     throw new StoreError('stopped', 'unknown', message, { details, cause: error });
   }
 }

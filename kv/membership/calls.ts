@@ -5,10 +5,21 @@ import { isName } from '../key.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { STORE_LOG_CODES, type StoreLogCode } from '../server/cast.ts';
-import { isCount, isFlag, isText, isWait, listOf, object, optional, orNull, union, type Shape } from '../server/shape.ts';
+import {
+  isCount,
+  isFlag,
+  isText,
+  isWait,
+  listOf,
+  object,
+  optional,
+  orNull,
+  union,
+  type Shape,
+} from '../server/shape.ts';
 import type { ClusterLogEvent } from './log-messages.ts';
 import { isId, isNames, SHARED_REQUESTS } from './messages.ts';
-import type { RequestAnswer } from './state.ts';
+import type { ClusterRequest, RequestAnswer } from './state.ts';
 import type { ClusterStatus } from './status.ts';
 import { isTransferQuery, type Expectation, type TransferAnswer, type TransferQuery } from './transfer-server.ts';
 
@@ -17,8 +28,19 @@ export type ClusterCall =
   /** The process gets `ClusterNews` as casts from now on. */
   | Call<{ readonly kind: 'watchCluster'; readonly pid: Pid }, ClusterStatus>
   /** It is answered when it has finished, was refused or has timed out. `token` identifies it for `withdraw`. */
-  | Call<{ readonly kind: 'request'; readonly request: Request; readonly timeoutMs: number; readonly token?: string }, RequestAnswer>
-  | Call<{ readonly kind: 'transfer'; readonly expected: Expectation; readonly query: TransferQuery }, TransferAnswer | null>;
+  | Call<
+      {
+        readonly kind: 'request';
+        readonly request: ClusterRequest;
+        readonly timeoutMs: number;
+        readonly token?: string;
+      },
+      RequestAnswer
+    >
+  | Call<
+      { readonly kind: 'transfer'; readonly expected: Expectation; readonly query: TransferQuery },
+      TransferAnswer | null
+    >;
 
 export const isClusterCall: Shape = union({
   status: {},

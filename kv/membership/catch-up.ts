@@ -7,7 +7,15 @@ import { isReset, selectSources } from '../paxos/transfer.ts';
 import { withoutTables } from '../storage/hard-state.ts';
 import type { NodeStatus } from './messages.ts';
 import type { Roster } from './roster.ts';
-import { backOff, ownProposal, rosterOf, type Context, type State, type Transfer, type TransferEvent } from './state.ts';
+import {
+  backOff,
+  ownProposal,
+  rosterOf,
+  type Context,
+  type State,
+  type Transfer,
+  type TransferEvent,
+} from './state.ts';
 
 const RETRY_MS = 200;
 const RETRY_MS_MAX = 5000;
@@ -36,7 +44,8 @@ export function onTransferEvent(state: State, event: TransferEvent, context: Con
     case 'transferFailed':
       state.transfer = null;
       // A single failure is normal when a source restarts or the configuration changes.
-      if (backoffs.transfer.failures > 0) context.effects.push({ kind: 'log', event: { code: 'transfer_failed', detail: event.detail } });
+      if (backoffs.transfer.failures > 0)
+        context.effects.push({ kind: 'log', event: { code: 'transfer_failed', detail: event.detail } });
       return backOff(backoffs.transfer, context, RETRY_MS, RETRY_MS_MAX);
     case 'transferDone':
       state.hard = { ...state.hard, syncedEpoch: transfer.epoch };
@@ -55,7 +64,10 @@ function beginTransfer(state: State, roster: Roster, { effects }: Context): void
   const { config } = roster;
   const joins = isJoining(state);
   if (!joins && !isBehind(state, roster)) return;
-  const sources = selectSources(config, possibleSources(roster).filter(({ epoch }) => epoch === config.epoch));
+  const sources = selectSources(
+    config,
+    possibleSources(roster).filter(({ epoch }) => epoch === config.epoch),
+  );
   if (sources === null) return;
   // Keys may have been purged without this node while it was not a member. Its old entries would bring them back.
   const mustBeEmpty = joins || (state.hard.syncedEpoch === 0 && !isReset(config));

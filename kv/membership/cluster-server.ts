@@ -3,8 +3,25 @@
  * out its effects. While the hard state is being saved, messages wait.
  */
 import { isDown, isPid, type Atom, type Down, type Env, type Pid, type Ref } from '../../runtime/index.ts';
-import { equalTerms, innerOf, LogLimit, messageOf, nameAtom, onAbort, plainText, tuple2 } from '../../runtime/internal.ts';
-import { GenServer, Next, type CallResult, type CastResult, type From, type InitResult, type RequestOf } from '../../supervisors/index.ts';
+import {
+  equalTerms,
+  innerOf,
+  LogLimit,
+  messageOf,
+  nameAtom,
+  onAbort,
+  plainText,
+  tuple2,
+} from '../../runtime/internal.ts';
+import {
+  GenServer,
+  Next,
+  type CallResult,
+  type CastResult,
+  type From,
+  type InitResult,
+  type RequestOf,
+} from '../../supervisors/index.ts';
 import type { StateError } from '../errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { CLUSTER, tellTrouble } from '../server/cast.ts';
@@ -97,7 +114,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#subscribers = new Subscribers(self);
     this.#transferServer = new TransferServer(self, replica);
     this.#logLimit = new LogLimit(() => env.now());
-    const failure = await replica.openTables(this.#onDiskError, onProgress).then(() => null, (error: StateError) => error);
+    const failure = await replica.openTables(this.#onDiskError, onProgress).then(
+      () => null,
+      (error: StateError) => error,
+    );
     // Without other members there is nothing to serve from, and nothing to copy from.
     if (failure !== null && (replica.saved.config?.members.length ?? 1) === 1) throw failure;
     this.#statusLog = new StatusLog(env.now());
@@ -107,8 +127,12 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     return Next.ok(null);
   }
 
-  protected override async onCall(call: RequestOf<ClusterCall>, from: From): Promise<CallResult<null, ClusterCall['reply']>> {
-    if (call.kind === 'transfer') return Next.reply(this.#transferServer.answer(from[0], call.expected, call.query), null);
+  protected override async onCall(
+    call: RequestOf<ClusterCall>,
+    from: From,
+  ): Promise<CallResult<null, ClusterCall['reply']>> {
+    if (call.kind === 'transfer')
+      return Next.reply(this.#transferServer.answer(from[0], call.expected, call.query), null);
     if (call.kind === 'request') {
       if (this.#askers.size >= REQUESTS_MAX && from[0].node !== this.self.node)
         return Next.reply(refusal('too_many_requests', { limit: REQUESTS_MAX }), null);
@@ -212,7 +236,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** Follows the contract in core.ts. */
   async #step(first: Input): Promise<void> {
     const state = this.#state;
-    for (let input: Input | null = first; input !== null; ) {
+    for (let input: Input | null = first; input !== null;) {
       const { hard } = state;
       const context = this.#context();
       if (input.kind === 'trouble') this.#replica.closeTables();
@@ -269,7 +293,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       case 'removeOldTables':
         return this.#replica.removeOldTables();
       case 'startTransfer':
-        this.#transfer = startTransfer(self, { ...effect, storage: this.#replica.storage as Storage, report: this.#post });
+        this.#transfer = startTransfer(self, {
+          ...effect,
+          storage: this.#replica.storage as Storage,
+          report: this.#post,
+        });
         return;
       case 'finishTransfer':
         return this.#transfer?.seal(effect.config);
@@ -316,7 +344,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#subscribers.publish({ kind: 'log', event });
     if (event.code !== 'data_lost' && event.code !== 'memory_reset') return;
     const { settings, buckets } = this.#state;
-    for (const bucket of new Set([...settings.buckets, ...buckets.keys()])) this.#subscribers.publish({ kind: 'dataLost', bucket });
+    for (const bucket of new Set([...settings.buckets, ...buckets.keys()]))
+      this.#subscribers.publish({ kind: 'dataLost', bucket });
   }
 
   #armTick(): void {

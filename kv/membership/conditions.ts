@@ -92,6 +92,7 @@ export function warnings({ settings }: State, { config, nodes }: Roster): Condit
   if (config.size !== settings.clusterSize && settings.takesAnySize !== true)
     found.push({ code: 'cluster_size_differs', configuredSize: settings.clusterSize, clusterSize: config.size });
   const inMemory = nodes.filter((node) => node.storage === 'memory' && !isGuest(node));
-  if (config.storage === 'disk' && inMemory.length > 0) found.push({ code: 'storage_differs', nodes: namesOf(inMemory) });
+  if (config.storage === 'disk' && inMemory.length > 0)
+    found.push({ code: 'storage_differs', nodes: namesOf(inMemory) });
   return found;
 }

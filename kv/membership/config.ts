@@ -47,7 +47,9 @@ function changesOf({ size, members, destroyed }: ClusterConfig, step: Step, epoc
     case 'resize':
       return { size: size + step.by };
     case 'destroy':
-      return { destroyed: [...destroyed.filter(({ bucket }) => bucket !== step.bucket), { bucket: step.bucket, epoch }] };
+      return {
+        destroyed: [...destroyed.filter(({ bucket }) => bucket !== step.bucket), { bucket: step.bucket, epoch }],
+      };
     case 'restart':
       return { members: step.members, syncEpoch: epoch, resetEpoch: epoch };
   }

@@ -15,7 +15,16 @@ import { acceptedPeers, announce, onDown, onStatus } from './peers.ts';
 import { planNext } from './planner.ts';
 import { closeRequest, currentRequest, openRequest, settleRequests } from './requests.ts';
 import { namesOf, Roster } from './roster.ts';
-import { backOff, canSave, type Backoff, type Context, type Input, type Settings, type State } from './state.ts';
+import {
+  backOff,
+  canSave,
+  type Backoff,
+  type ClusterRequest,
+  type Context,
+  type Input,
+  type Settings,
+  type State,
+} from './state.ts';
 import { driveVote, onVoteReply, onVoteRequest } from './vote.ts';
 
 /** Longer than the interval at which the members of an existing cluster dial its initial members. */
@@ -121,7 +130,8 @@ function onTrouble(state: State, { trouble, saved }: Input & { kind: 'trouble' }
 
 function reopenIfDue(state: State, { nowMs, effects }: Context): void {
   const { trouble, isOpening, isStopping, backoffs } = state;
-  if (trouble === null || trouble.kind === 'copied' || isOpening || isStopping || nowMs < backoffs.disk.retryAtMs) return;
+  if (trouble === null || trouble.kind === 'copied' || isOpening || isStopping || nowMs < backoffs.disk.retryAtMs)
+    return;
   state.isOpening = true;
   effects.push({ kind: 'openTables' });
 }
@@ -150,7 +160,7 @@ function survey(state: State, context: Context): void {
   });
 }
 
-function bucketToDestroy(state: State, request: Request | null): string | null {
+function bucketToDestroy(state: State, request: ClusterRequest | null): string | null {
   const { config } = state.hard;
   if (request?.kind !== 'destroyBucket' || config === null) return null;
   const sinceEpoch = state.requests.find((open) => open.request === request)?.epoch ?? 0;
@@ -187,7 +197,10 @@ function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus
 }
 
 function observeMembers(state: State, roster: Roster, nowMs: number): Partial<NodeStatus> {
-  const { settings: { founders, replaceAfterMs }, missingSinceMs } = state;
+  const {
+    settings: { founders, replaceAfterMs },
+    missingSinceMs,
+  } = state;
   const known = [...namesOf(roster.nodes), ...namesOf(roster.config.members)];
   const isForming = roster.vacancies > 0 && roster.config.size <= founders.length;
   const missing = namesOf(roster.membersThatAre('missing', 'failed'));
@@ -203,8 +216,10 @@ function observeMembers(state: State, roster: Roster, nowMs: number): Partial<No
 /** Whether a cluster may exist that has not contacted this node yet. */
 function mayFindCluster({ settings, join, peers, unreachable, hard }: State): boolean {
   // Anybody can dial with a wrong cookie under a node's name, so that does not show where the node is.
-  const isAbsent = (name: NodeName): boolean => unreachable.has(name) && unreachable.get(name) !== 'dials_with_bad_cookie';
-  const isUnknown = (name: NodeName): boolean => name !== hard.name && peers.get(name)?.status == null && !isAbsent(name);
+  const isAbsent = (name: NodeName): boolean =>
+    unreachable.has(name) && unreachable.get(name) !== 'dials_with_bad_cookie';
+  const isUnknown = (name: NodeName): boolean =>
+    name !== hard.name && peers.get(name)?.status == null && !isAbsent(name);
   return settings.listensFirst === true || join.some(isUnknown);
 }
 

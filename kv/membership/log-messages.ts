@@ -79,15 +79,16 @@ export const DIAL_HINTS: Readonly<Record<string, string>> = {
   tls: 'The TLS handshake fails. See the log for the cause.',
   protocol: 'It does not speak a compatible protocol. See the log for the cause.',
   files: 'This process has too many open files. Raise ulimit -n.',
-  blocked: "This machine does not allow the connection. Check its firewall and routes.",
+  blocked: 'This machine does not allow the connection. Check its firewall and routes.',
   host_unknown: 'Its host name does not resolve. Check DNS.',
   host_silent: "Its host does not answer on EPMD's port. Check that the host is up, and its firewall.",
-  timeout: "It does not answer on its own port. Check that it is not paused, and its firewall.",
+  timeout: 'It does not answer on its own port. Check that it is not paused, and its firewall.',
 };
 
 const FORCE = 'quorate force-reset';
 
-const progress = ({ copiedKeys }: { copiedKeys: number }): string => (copiedKeys > 0 ? ` (${copiedKeys} keys so far)` : '');
+const progress = ({ copiedKeys }: { copiedKeys: number }): string =>
+  copiedKeys > 0 ? ` (${copiedKeys} keys so far)` : '';
 
 const STEPS: Readonly<Record<Proposal['step']['kind'], string>> = {
   bootstrap: 'is about to bootstrap the cluster',
@@ -109,14 +110,17 @@ function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no
 
 export const CONDITIONS: LogTable<ConditionFields> = {
   bootstrap_waiting: info(
-    (f) => `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? list(f.nodes) : 'more nodes that join this one'}.`,
+    (f) =>
+      `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? list(f.nodes) : 'more nodes that join this one'}.`,
   ),
   cluster_not_found: info(
-    (f) => `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${list(f.nodes)}` : ''}.`,
+    (f) =>
+      `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${list(f.nodes)}` : ''}.`,
   ),
   no_quorum: warn(noQuorumText),
   state_unavailable: warn(
-    (f) => `Too few members have complete data. Start or repair ${list(f.nodes)}. Only if their data is permanently lost, run ${FORCE}.`,
+    (f) =>
+      `Too few members have complete data. Start or repair ${list(f.nodes)}. Only if their data is permanently lost, run ${FORCE}.`,
   ),
   state_lost: error(
     (f) =>
@@ -131,15 +135,20 @@ export const CONDITIONS: LogTable<ConditionFields> = {
   step_pending: info((f) => `${list(f.nodes)} ${STEPS[f.step]}${progress(f)}.`),
   bucket_without_quorum: warn((f) => `Bucket ${f.bucket} runs on too few voters. Start it on ${list(f.nodes)}.`),
   ephemeral_bucket_waiting: info(
-    (f) => `Ephemeral bucket ${f.bucket} is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${list(f.nodes)}.` : ''}`,
+    (f) =>
+      `Ephemeral bucket ${f.bucket} is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${list(f.nodes)}.` : ''}`,
   ),
   disk_failed: error((f) => `${f.peer} has stopped voting and keeps retrying. ${f.detail}`),
-  data_damaged: error((f) => `${f.peer} has stopped voting. ${f.detail} It copies the data again if enough other members have it.`),
+  data_damaged: error(
+    (f) => `${f.peer} has stopped voting. ${f.detail} It copies the data again if enough other members have it.`,
+  ),
   directory_copied: error(
-    (f) => `The data directory of ${f.peer} is a copy of that of ${f.original}, so it does not vote. Stop it, and run quorate reset.`,
+    (f) =>
+      `The data directory of ${f.peer} is a copy of that of ${f.original}, so it does not vote. Stop it, and run quorate reset.`,
   ),
   cluster_mismatch: error(
-    (f) => `${f.peer} belongs to another cluster. Check its data directory, give it another cookie, or run quorate reset.`,
+    (f) =>
+      `${f.peer} belongs to another cluster. Check its data directory, give it another cookie, or run quorate reset.`,
   ),
   bootstrap_mismatch: error(
     (f) =>
@@ -154,7 +163,9 @@ export const CONDITIONS: LogTable<ConditionFields> = {
       `This node has clusterSize ${f.configuredSize}, but the cluster has agreed on ${f.clusterSize}, which applies. ` +
       `Change the option, or run quorate resize ${f.configuredSize}.`,
   ),
-  storage_differs: warn((f) => `The cluster is stored on disk, so nodes with storage 'memory' cannot vote: ${f.nodes.join(', ')}.`),
+  storage_differs: warn(
+    (f) => `The cluster is stored on disk, so nodes with storage 'memory' cannot vote: ${f.nodes.join(', ')}.`,
+  ),
 };
 
 export function describeConditions(conditions: readonly Condition[]): string[] {
@@ -180,9 +191,12 @@ export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
   quorum_lost: warn((f) => `Quorum lost. ${quorumText(f)}`),
   cluster_changed: info(quorumText),
   data_lost: error(
-    (f) => `The cluster was reset by force to ${list(f.nodes)} in epoch ${f.epoch}. Keys may be missing or have older values.`,
+    (f) =>
+      `The cluster was reset by force to ${list(f.nodes)} in epoch ${f.epoch}. Keys may be missing or have older values.`,
   ),
-  memory_reset: error((f) => `All members (${f.nodes.join(', ')}) have restarted with storage 'memory'. The store is empty.`),
+  memory_reset: error(
+    (f) => `All members (${f.nodes.join(', ')}) have restarted with storage 'memory'. The store is empty.`,
+  ),
   disk_recovered: info(() => 'The data directory is usable again.'),
   transfer_failed: warn((f) => `The state transfer has failed and starts over: ${f.detail}`),
   handover_timed_out: warn((f) => `The node stops before the handover has finished. ${f.detail}`),

@@ -90,7 +90,10 @@ export const isId: Shape = (value) => typeof value === 'string' && value.length 
 export const isSize: Shape = (value) => isCount(value) && value !== 0 && (value as number) <= VOTERS_MAX;
 export const isNames: Shape = listOf(isName, NODES_MAX);
 export const isMember: Shape = exactly({ name: isName, id: isId });
-const oneOf = (...values: unknown[]): Shape => (value) => values.includes(value);
+const oneOf =
+  (...values: unknown[]): Shape =>
+  (value) =>
+    values.includes(value);
 const isStorage = oneOf('memory', 'disk');
 const isBallot = exactly({ epoch: isCount, round: isCount, proposer: isCount });
 

@@ -30,7 +30,8 @@ export function onStatus(state: State, message: StatusMessage, context: Context)
   Object.assign(peer, { status, answers, dials: 0, dialAtMs: 0 });
   if (answers === 0) peer.told = '';
   if (config !== null) learn(state, config, context);
-  if (status.id === state.hard.id && !isOriginal(state, identityOf(state), status)) abandonIdentity(state, status, context);
+  if (status.id === state.hard.id && !isOriginal(state, identityOf(state), status))
+    abandonIdentity(state, status, context);
   if (refusalOf(state, status) === null) for (const name of knows) peerNamed(state, name);
 }
 
@@ -112,6 +113,10 @@ export function announce(state: State, { nowMs, effects }: Context): void {
       continue;
     }
     const config = lacksConfig ? state.hard.config : null;
-    effects.push({ kind: 'send', to: peer.name, message: { kind: 'status', status, answers, config, knows: namesOf(others) } });
+    effects.push({
+      kind: 'send',
+      to: peer.name,
+      message: { kind: 'status', status, answers, config, knows: namesOf(others) },
+    });
   }
 }

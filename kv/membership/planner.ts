@@ -125,6 +125,9 @@ function planRecovery(roster: Roster, { takeoverMs }: Facts): Plan {
   const behind = roster.nodesThatAre('behind');
   if (behind.length > 0 && selectSources(config, roster.healthy) !== null) return blocked('catching_up', behind);
   if (roster.nodesThatAre('complete').length >= transferQuorum(config)) return null;
+  // A member of the first configuration is complete as soon as it has heard of it.
+  const uninformed = behind.filter(({ epoch }) => epoch < config.epoch);
+  if (config.epoch === 1 && uninformed.length > 0) return blocked('catching_up', uninformed);
   const isAbsent = (member: Member): boolean => roster.nodeOf(member)?.trouble !== null;
   const absent = config.members.filter(isAbsent);
   if (config.storage === 'memory' && absent.length === 0 && electorate.every(({ syncedEpoch }) => syncedEpoch === 0)) {
@@ -175,7 +178,9 @@ function planGrowth(roster: Roster, asked: NodeStatus): Plan {
   // A vacant vote counts against the quorum, so a node takes the new vote at once if there is one.
   if (candidate !== undefined) return add(roster, candidate);
   const { members, size } = roster.config;
-  return members.length < quorumSize(size + 1) ? blocked('new_node_needed', []) : propose({ kind: 'resize', by: 1 }, asked);
+  return members.length < quorumSize(size + 1)
+    ? blocked('new_node_needed', [])
+    : propose({ kind: 'resize', by: 1 }, asked);
 }
 
 function planShrink(roster: Roster, asked: NodeStatus): Plan {
@@ -202,7 +207,10 @@ function planVacancy(roster: Roster): Plan {
 
 /** A member is overdue only if all other members say so. One broken link must not cost it its vote. */
 function planSuccession(roster: Roster): Plan {
-  const { electorate, candidates: [candidate] } = roster;
+  const {
+    electorate,
+    candidates: [candidate],
+  } = roster;
   const isOverdue = ({ name }: Member): boolean => electorate.every(({ overdue }) => overdue.includes(name));
   const leaving =
     roster.membersThatAre('missing', 'failed').find(isOverdue) ?? electorate.find(({ isStopping }) => isStopping);

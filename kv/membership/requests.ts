@@ -13,7 +13,17 @@ import type { NodeStatus } from './messages.ts';
 import { areAllInformed } from './peers.ts';
 import { blockedBy, isProposal } from './planner.ts';
 import { byName, isGuest, memberOf, namesOf, type Roster } from './roster.ts';
-import { canSave, learn, rosterOf, type Context, type Input, type OpenRequest, type RequestAnswer, type State } from './state.ts';
+import {
+  canSave,
+  learn,
+  rosterOf,
+  type ClusterRequest,
+  type Context,
+  type Input,
+  type OpenRequest,
+  type RequestAnswer,
+  type State,
+} from './state.ts';
 
 /** How long a stopping node waits for a handover that makes no progress. */
 const HANDOVER_MS = 15_000;
@@ -34,7 +44,7 @@ export function closeRequest({ requests }: State, id: number): void {
 }
 
 /** The request that the planner works on. It must have been checked against up-to-date statuses. */
-export function currentRequest({ requests }: Pick<State, 'requests'>): Request | null {
+export function currentRequest({ requests }: Pick<State, 'requests'>): ClusterRequest | null {
   const open = requests.find(({ request }) => request.kind !== 'leave' && request.kind !== 'force');
   return open?.epoch == null ? null : open.request;
 }
@@ -63,10 +73,12 @@ function outcomeOf(state: State, open: OpenRequest, context: Context): Outcome {
   if (roster === null || epoch === null) return PENDING;
   if (request.kind === 'resize') return resizeOutcome(state, roster, request);
   if (roster.electorate.length < roster.quorum) return PENDING;
-  return request.kind === 'replaceMember' ? replaceOutcome(roster, request) : destroyOutcome(roster, request.bucket, epoch);
+  return request.kind === 'replaceMember'
+    ? replaceOutcome(roster, request)
+    : destroyOutcome(roster, request.bucket, epoch);
 }
 
-function resizeOutcome(state: State, roster: Roster, request: Request & { kind: 'resize' }): Outcome {
+function resizeOutcome(state: State, roster: Roster, request: ClusterRequest & { kind: 'resize' }): Outcome {
   if (request !== currentRequest(state)) return PENDING;
   const { size } = roster.config;
   const hasQuorum = roster.electorate.length >= roster.quorum;
@@ -76,9 +88,10 @@ function resizeOutcome(state: State, roster: Roster, request: Request & { kind: 
   return hasQuorum && size === request.clusterSize && roster.nodesThatAre('behind').length === 0 ? null : PENDING;
 }
 
-function replaceOutcome(roster: Roster, { leaving, joining }: Request & { kind: 'replaceMember' }): Outcome {
+function replaceOutcome(roster: Roster, { leaving, joining }: ClusterRequest & { kind: 'replaceMember' }): Outcome {
   const [before, after] = [roster.memberNamed(leaving), roster.memberNamed(joining)];
-  if (after === undefined) return before === undefined && roster.vacancies === 0 ? refusal('not_a_member', { leaving }) : PENDING;
+  if (after === undefined)
+    return before === undefined && roster.vacancies === 0 ? refusal('not_a_member', { leaving }) : PENDING;
   if (before !== undefined) return refusal('already_a_member', { leaving, joining });
   return roster.standingOf(after) === 'complete' ? null : PENDING;
 }
@@ -92,7 +105,12 @@ function destroyOutcome(roster: Roster, bucket: string, sinceEpoch: number): Out
 }
 
 /** This node takes the step alone. It waits first, so that lock holders on partitioned nodes have stopped (10.11). */
-function forceOutcome(state: State, open: OpenRequest, request: Request & { kind: 'force' }, context: Context): Outcome {
+function forceOutcome(
+  state: State,
+  open: OpenRequest,
+  request: ClusterRequest & { kind: 'force' },
+  context: Context,
+): Outcome {
   const roster = rosterOf(state);
   if (roster === null) return refusal('force_without_cluster', {});
   if (open.progress === String(roster.config.resetEpoch)) return null;
@@ -105,16 +123,25 @@ function forceOutcome(state: State, open: OpenRequest, request: Request & { kind
   return PENDING;
 }
 
-function forceRefusal(state: State, roster: Roster, request: Request & { kind: 'force' }, members: NodeStatus[]): RequestAnswer {
+function forceRefusal(
+  state: State,
+  roster: Roster,
+  request: ClusterRequest & { kind: 'force' },
+  members: NodeStatus[],
+): RequestAnswer {
   const { cluster, size, storage } = roster.config;
   const names = request.members;
-  if (cluster !== request.cluster) return refusal('force_wrong_cluster', { expected: cluster, received: request.cluster });
+  if (cluster !== request.cluster)
+    return refusal('force_wrong_cluster', { expected: cluster, received: request.cluster });
   if (names.length === 0 || names.length > size || new Set(names).size < names.length)
     return refusal('force_invalid_members', { limit: size });
   const suitable = namesOf(members.filter((node) => node.storage === 'disk' || storage === 'memory'));
   const absent = names.filter((name) => !suitable.includes(name));
   if (absent.length > 0) return refusal('force_not_connected', { nodes: absent });
-  const unable = new Set([...members.filter(({ trouble }) => trouble !== null), ...(canSave(state) ? [] : [state.nodes[0]])]);
+  const unable = new Set([
+    ...members.filter(({ trouble }) => trouble !== null),
+    ...(canSave(state) ? [] : [state.nodes[0]]),
+  ]);
   if (unable.size > 0) return refusal('force_disk_unusable', { nodes: namesOf([...unable]) });
   const holders = roster.nodesThatAre('complete');
   const isEmpty = holders.length > 0 && members.every(({ syncedEpoch }) => syncedEpoch === 0);
@@ -123,7 +150,12 @@ function forceRefusal(state: State, roster: Roster, request: Request & { kind: '
 
 /** A node stays while it takes part in a state transfer, or may be needed as its source. */
 function leaveOutcome(state: State, open: OpenRequest, { nowMs }: Context): Outcome {
-  const { plan, round, nodes, hard: { config, id } } = state;
+  const {
+    plan,
+    round,
+    nodes,
+    hard: { config, id },
+  } = state;
   const isInvolved = config !== null && [config, config.prev ?? config].some((one) => hasMember(one, id));
   const isTransferring = isProposal(plan) ? plan.copiesFirst : blockedBy(plan) === 'catching_up';
   if (round === null && !(isInvolved && isTransferring)) return null;
@@ -134,7 +166,8 @@ function leaveOutcome(state: State, open: OpenRequest, { nowMs }: Context): Outc
 
 function timedOut(state: State, open: OpenRequest, { effects }: Context): RequestAnswer {
   const why = describeConditions(clusterConditions(state)).join(' ') || 'The members have not answered.';
-  if (open.request.kind !== 'leave') return refusal('request_timeout', { timeoutMs: Math.round(open.untilMs - open.sinceMs), why });
+  if (open.request.kind !== 'leave')
+    return refusal('request_timeout', { timeoutMs: Math.round(open.untilMs - open.sinceMs), why });
   effects.push({ kind: 'log', event: { code: 'handover_timed_out', detail: why } });
   return null;
 }

@@ -57,7 +57,9 @@ export class Roster {
 
   mayJoin(node: NodeStatus): boolean {
     const isAble = node.trouble === null || node.trouble.kind === 'damaged';
-    return isAble && !node.isStopping && !isGuest(node) && (node.storage === 'disk' || this.config.storage === 'memory');
+    return (
+      isAble && !node.isStopping && !isGuest(node) && (node.storage === 'disk' || this.config.storage === 'memory')
+    );
   }
 
   nodeOf({ id }: Member): NodeStatus | undefined {

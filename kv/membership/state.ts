@@ -33,7 +33,7 @@ export interface Peer {
   dialAtMs: number;
 }
 
-export type Request =
+export type ClusterRequest =
   | SharedRequest
   | { readonly kind: 'destroyBucket'; readonly bucket: string }
   | { readonly kind: 'force'; readonly cluster: string; readonly members: readonly NodeName[] }
@@ -42,7 +42,7 @@ export type Request =
 
 export interface OpenRequest {
   readonly id: number;
-  readonly request: Request;
+  readonly request: ClusterRequest;
   readonly sinceMs: number;
   untilMs: number;
   /** The epoch at the moment when all peers had answered; null before. */
@@ -127,7 +127,7 @@ export type Input =
   | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
   | { readonly kind: 'bucketUp'; readonly bucket: string; readonly isEphemeral: boolean }
   | { readonly kind: 'bucketDown'; readonly bucket: string }
-  | { readonly kind: 'request'; readonly id: number; readonly request: Request; readonly timeoutMs: number }
+  | { readonly kind: 'request'; readonly id: number; readonly request: ClusterRequest; readonly timeoutMs: number }
   | { readonly kind: 'withdraw'; readonly id: number }
   | { readonly kind: 'opened' }
   /** `saved` is the hard state that was last saved. The effects of the step that changed it have been dropped. */

@@ -78,7 +78,8 @@ export function isAnswered({ hasQuorum, buckets }: ClusterStatus): boolean {
 export function statusOf(state: State): ClusterStatus {
   const roster = rosterOf(state);
   const conditions = clusterConditions(state);
-  if (roster !== null) for (const bucket of state.buckets.keys()) conditions.push(...bucketConditions(state, roster, bucket));
+  if (roster !== null)
+    for (const bucket of state.buckets.keys()) conditions.push(...bucketConditions(state, roster, bucket));
   const common = { node: state.hard.name, conditions, waits: describeConditions(conditions) };
   return { ...common, ...(roster === null ? beforeBootstrap(state) : ofRoster(state, roster)) };
 }
@@ -135,7 +136,8 @@ function bucketStatuses({ settings, buckets }: State, { nodes, voters, quorum }:
   const local = new Set([...settings.buckets, ...buckets.keys()]);
   const serving = new Map<string, NodeStatus[]>();
   for (const bucket of [...local, ...voters.flatMap(({ tables }) => tables)]) serving.set(bucket, []);
-  for (const node of nodes) for (const bucket of node.buckets) serving.set(bucket, [...(serving.get(bucket) ?? []), node]);
+  for (const node of nodes)
+    for (const bucket of node.buckets) serving.set(bucket, [...(serving.get(bucket) ?? []), node]);
   return [...serving.keys()].sort().map((bucket) => {
     const all = serving.get(bucket) ?? [];
     const hasQuorum = all.filter((node) => voters.includes(node)).length >= quorum;

@@ -13,6 +13,7 @@ import { markInternal } from '../server/processes.ts';
 import { isCount, isText, listOf, object, orNull, type Shape } from '../server/shape.ts';
 import { readEntry } from '../storage/entry-fields.ts';
 import { FieldReader, malformed, readBallot, readCount, roundMaxOf } from '../storage/fields.ts';
+import type { KeyTable } from '../storage/keys/key-table.ts';
 import { assertEntry } from '../storage/storable.ts';
 import type { Changes, Storage } from '../storage/storage.ts';
 import type { NodeStatus } from './messages.ts';
@@ -97,7 +98,7 @@ class TransferClient {
 
   async copyAll(track: boolean): Promise<void> {
     for (const bucket of await this.#buckets(track)) {
-      for (let from: number | null = 0; from !== null; ) from = await this.#copyPage(bucket, from, null);
+      for (let from: number | null = 0; from !== null;) from = await this.#copyPage(bucket, from, null);
     }
   }
 
@@ -129,9 +130,10 @@ class TransferClient {
   async #changes(): Promise<Changes> {
     const changes: Changes = new Map();
     for (const source of this.#job.transfer.sources) {
-      for (let isOver = false; !isOver; ) {
+      for (let isOver = false; !isOver;) {
         const part = await this.#ask<ChangedKeys>(source, { kind: 'changes' }, isChangedKeys);
-        for (const { bucket, key } of part) changes.set(bucket, (changes.get(bucket) ?? new KeyMap<true>()).set(key, true));
+        for (const { bucket, key } of part)
+          changes.set(bucket, (changes.get(bucket) ?? new KeyMap<true>()).set(key, true));
         isOver = part.length === 0;
       }
     }
@@ -152,7 +154,7 @@ class TransferClient {
     for (const key of keys?.slice(0, end) ?? []) {
       if (acceptor.keys.delete(key)) storage.record(table, { kind: 'forgotten', key, floor: acceptor.floor });
     }
-    const changed = merge(acceptor, this.config, states);
+    const changed = merge(acceptor, this.config, states, keys === null ? keysBetween(acceptor.keys, from, end) : []);
     storage.record(table, { kind: 'floor', floor: acceptor.floor, clock: acceptor.clock });
     for (const key of changed) storage.record(table, { kind: 'entry', key, entry: acceptor.keys.peek(key) as Entry });
     this.#noteProgress(Math.max(...states.map(({ entries }) => entries.length)));
@@ -184,9 +186,18 @@ class TransferClient {
   }
 }
 
+function* keysBetween(table: KeyTable, from: number, end: number): Generator<Key> {
+  for (const [position, key] of table.keysFrom(from)) {
+    if (position >= end) return;
+    yield key;
+  }
+}
+
 function firstKeys(keys: readonly Key[], start: number): Key[] {
   let bytes = 0;
-  return keys.slice(start, start + KEYS_PER_QUERY).filter((key, i) => (bytes += key.length) < KEY_BYTES_PER_QUERY || i === 0);
+  return keys
+    .slice(start, start + KEYS_PER_QUERY)
+    .filter((key, i) => (bytes += key.length) < KEY_BYTES_PER_QUERY || i === 0);
 }
 
 /** The entries below the position `end`. Throws `bad_frame`. */

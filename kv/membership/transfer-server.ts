@@ -70,7 +70,8 @@ export class TransferServer {
   answer(client: Pid, expected: Expectation, query: TransferQuery): TransferAnswer | null {
     const { storage, saved } = this.#replica;
     const isSealed = saved.config?.epoch === expected.epoch;
-    if (!storage?.isOpen || !isSealed || saved.id !== expected.id || saved.syncedEpoch < expected.syncedEpoch) return null;
+    if (!storage?.isOpen || !isSealed || saved.id !== expected.id || saved.syncedEpoch < expected.syncedEpoch)
+      return null;
     if (query.kind === 'page') return this.#page(storage.tables.get(query.bucket), query);
     if (query.kind === 'changes') return this.#changes(storage, client);
     if (query.track && !this.#trackers.has(client.key)) {
@@ -95,7 +96,8 @@ export class TransferServer {
     const stored = table.acceptor.keys;
     let last = -1;
     for (const [position, key] of keys?.entries() ?? stored.keysFrom(from)) {
-      if (position > last && last >= 0 && writer.position >= PAGE_BYTES) return { bytes: writer.take(), next: position };
+      if (position > last && last >= 0 && writer.position >= PAGE_BYTES)
+        return { bytes: writer.take(), next: position };
       const entry = stored.peek(key);
       if (entry === undefined) continue;
       writeCount(writer, (last = position));
@@ -113,7 +115,7 @@ export class TransferServer {
       tracker.changes.clear();
     }
     const part: ChangedKeys[number][] = [];
-    for (let bytes = 0; bytes < PAGE_BYTES; ) {
+    for (let bytes = 0; bytes < PAGE_BYTES;) {
       const next = tracker.pending.next();
       if (next.done === true) break;
       part.push(next.value);

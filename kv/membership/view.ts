@@ -50,7 +50,8 @@ export function viewsOf(state: State, status: ClusterStatus, revision: number): 
   const roster = rosterOf(state);
   const me = memberOf(state.hard);
   const available = roster === null ? [] : availableMembers(state, roster);
-  const isCatchingUp = membersIn(status.configuration, 'catching_up').includes(me.name) && roster?.standingOf(me) != null;
+  const isCatchingUp =
+    membersIn(status.configuration, 'catching_up').includes(me.name) && roster?.standingOf(me) != null;
   const isSettled = roster !== null && !isCatchingUp && ownProposal(state)?.copiesFirst !== true;
   return (bucket) => {
     const conditions = status.conditions.filter((one) => !('bucket' in one) || one.bucket === bucket);
@@ -68,5 +69,8 @@ export function viewsOf(state: State, status: ClusterStatus, revision: number): 
 
 /** The present members as a bit for each place. */
 export function maskOf(config: Config, { present }: BucketView): number {
-  return present.reduce((mask, member) => (placeOf(config, member) < 0 ? mask : mask | (1 << placeOf(config, member))), 0);
+  return present.reduce(
+    (mask, member) => (placeOf(config, member) < 0 ? mask : mask | (1 << placeOf(config, member))),
+    0,
+  );
 }

@@ -35,7 +35,10 @@ export function onVoteReply(state: State, from: NodeName, reply: VoteReply, cont
 /** Starts a round when this node has something to propose, and abandons a round that takes too long. */
 export function driveVote(state: State, context: Context): void {
   const { nowMs } = context;
-  const { round, backoffs: { vote: backoff } } = state;
+  const {
+    round,
+    backoffs: { vote: backoff },
+  } = state;
   const dueAtMs = noteIntent(state, nowMs);
   if (round !== null) {
     if (nowMs >= round.startedAtMs + Math.min(ROUND_MS_MAX, ROUND_MS * 2 ** backoff.failures)) abandon(state, context);

@@ -3,7 +3,19 @@
  * holds the boot record's folder, and under it a supervisor of the cluster's process and the buckets. The root answers
  * when the tree stands, or with the error that kept it from it.
  */
-import { Exit, isDown, isExit, isPid, isTagged, QuorateError, tuple, type Atom, type LocalNode, type Pid, type Self } from '../../runtime/index.ts';
+import {
+  Exit,
+  isDown,
+  isExit,
+  isPid,
+  isTagged,
+  QuorateError,
+  tuple,
+  type Atom,
+  type LocalNode,
+  type Pid,
+  type Self,
+} from '../../runtime/index.ts';
 import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
@@ -43,11 +55,7 @@ export interface TreeOptions {
 }
 
 /** The root process, when its tree stands. Rejects with what kept it from it, and with `timeout`. */
-export async function startClusterRoot(
-  node: LocalNode,
-  tree: TreeOptions,
-  log?: Log,
-): Promise<Pid> {
+export async function startClusterRoot(node: LocalNode, tree: TreeOptions, log?: Log): Promise<Pid> {
   const { systemThread, name } = node;
   const answer = await runProcess(node.scheduler, async (self) => {
     const starter = self.pid;
@@ -80,11 +88,7 @@ async function giveUp(self: Self, root: Pid): Promise<void> {
  * Body of the root process. `starter` gets the pid of the supervisor, and at last `{$clusterStarted, Root}` or
  * `{$clusterFailed, Code, Message}`.
  */
-export async function runClusterRoot(
-  self: Self,
-  starter: Pid,
-  tree: TreeOptions,
-): Promise<void> {
+export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions): Promise<void> {
   self.trapExit(true);
   markInternal(self);
   for (const { bucket } of tree.buckets) reserveNames(bucket); // on this thread too
@@ -118,7 +122,11 @@ async function release(self: Self): Promise<void> {
 async function leave(self: Self): Promise<void> {
   const service = self.whereis(CLUSTER);
   if (service === undefined) return;
-  const id = ClusterServer.sendRequest(service, { kind: 'request', request: { kind: 'leave' }, timeoutMs: 0 }, { self });
+  const id = ClusterServer.sendRequest(
+    service,
+    { kind: 'request', request: { kind: 'leave' }, timeoutMs: 0 },
+    { self },
+  );
   while ((await ClusterServer.waitResponse(id, { self, timeoutMs: POLL_MS })) === undefined)
     await ClusterServer.call(service, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
 }
@@ -157,10 +165,15 @@ function startTree(self: Self, starter: Pid, { options, storage, buckets, locks 
   };
   // These buckets stop only with the node, so under `storage: 'memory'` they need not be ephemeral as well.
   const children = buckets.map(({ bucket, ephemeral = false }) => {
-    const more = (shared: BucketContext): ChildSpec[] => (bucket === LOCK_BUCKET && locks !== null ? [lockServerSpec(shared, locks)] : []);
+    const more = (shared: BucketContext): ChildSpec[] =>
+      bucket === LOCK_BUCKET && locks !== null ? [lockServerSpec(shared, locks)] : [];
     return Bucket.childSpec({ bucket, ephemeral, env, more });
   });
-  const init: SupervisorInit = { strategy: 'oneForOne', intensity: 5, children: [{ id: CLUSTER.name, start }, ...children] };
+  const init: SupervisorInit = {
+    strategy: 'oneForOne',
+    intensity: 5,
+    children: [{ id: CLUSTER.name, start }, ...children],
+  };
   return Supervisor.startLink(init, { self });
 }
 

@@ -1,7 +1,15 @@
 /** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
 import type { EventEmitter } from 'eventemitter3';
 import { isTagged, type Pid, type Self } from '../../runtime/index.ts';
-import { DOWN, GEN_CAST, invalidArgument, isCleanExit, logLine, tellListeners, type LogLine } from '../../runtime/internal.ts';
+import {
+  DOWN,
+  GEN_CAST,
+  invalidArgument,
+  isCleanExit,
+  logLine,
+  tellListeners,
+  type LogLine,
+} from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { LOCK_TIMES } from '../locks/times.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';

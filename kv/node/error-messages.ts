@@ -1,5 +1,11 @@
 /** The errors of starting and managing a node, in the format of runtime/error-messages.ts. */
-import { errorFactory, renderError, type ConditionWithCode, type ErrorFactory, type ErrorFields } from '../../runtime/internal.ts';
+import {
+  errorFactory,
+  renderError,
+  type ConditionWithCode,
+  type ErrorFactory,
+  type ErrorFields,
+} from '../../runtime/internal.ts';
 import { StoreError, type OutcomeOfFailure, type StoreErrorCode } from '../errors.ts';
 
 export const NODE_ERRORS = {

@@ -33,7 +33,12 @@ export const STARTING: Health = {
 const PASSING_MS = 3000;
 
 /** Until when a node counts as serving, given the previous result. Infinity means that it is serving now. */
-export function servingUntil(status: ClusterStatus, specs: readonly BucketSpec[], formerMs: number, nowMs: number): number {
+export function servingUntil(
+  status: ClusterStatus,
+  specs: readonly BucketSpec[],
+  formerMs: number,
+  nowMs: number,
+): number {
   const { node, hasQuorum, configuration, buckets } = status;
   if (!hasQuorum) return -Infinity;
   const isServed = ({ bucket }: BucketSpec): boolean => buckets.some((one) => one.bucket === bucket && one.hasQuorum);

@@ -1,6 +1,12 @@
 /** The level and text of every log line and health reason of a node, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
-import { CONDITIONS, labelled, MEMBERSHIP_EVENTS, type ClusterLogFields, type ConditionFields } from '../membership/log-messages.ts';
+import {
+  CONDITIONS,
+  labelled,
+  MEMBERSHIP_EVENTS,
+  type ClusterLogFields,
+  type ConditionFields,
+} from '../membership/log-messages.ts';
 
 /** The names of the node's buckets, by where they are stored. */
 export type BucketsByStorage = Readonly<Record<'memory' | 'disk' | 'redis', readonly string[]>>;

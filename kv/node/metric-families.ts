@@ -1,8 +1,8 @@
 /** The figures of a node under the names that others know them by: Prometheus, and OpenTelemetry (otel/). */
-import { plainText } from '../../runtime/internal.ts';
 import type { ThreadStats } from '../../runtime/index.ts';
+import { plainText } from '../../runtime/internal.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
-import { isAnswered, type ClusterStatus } from '../membership/status.ts';
+import { isAnswered, membersIn, type ClusterStatus } from '../membership/status.ts';
 import type { BucketMetrics, Metrics, PeerMetrics } from './metrics.ts';
 
 type Labels = Readonly<Record<string, string | number>>;
@@ -58,11 +58,9 @@ function labelText(text: string): string {
 }
 
 function clusterFamilies(cluster: ClusterStatus | null): Family[] {
-  const members = new Family('members', 'gauge', 'Members of a bucket by what they do');
-  for (const { bucket, members: all } of cluster?.buckets ?? []) {
-    for (const state of ['active', 'merging', 'missing', 'restarted'])
-      members.add(all.filter((member) => member.state === state).length, { bucket, state });
-  }
+  const members = new Family('members', 'gauge', 'Members of the cluster by state');
+  for (const state of ['voting', 'catching_up', 'failed', 'missing'] as const)
+    members.add(membersIn(cluster?.configuration ?? null, state).length, { state });
   return [
     new Family('quorum', 'gauge', '1 when enough members vote, in the cluster and in every bucket of this node').add(
       cluster !== null && isAnswered(cluster) ? 1 : 0,

@@ -1,6 +1,15 @@
 /** The options of `startQuorate`, checked before anything starts. */
 import { isAtom, type Atom, type Logger, type NodeOptions } from '../../runtime/index.ts';
-import { assertFlags, assertHost, assertKnown, invalidArgument, invalidType, NODE_OPTIONS, runtimeError, stderrLogger } from '../../runtime/internal.ts';
+import {
+  assertFlags,
+  assertHost,
+  assertKnown,
+  invalidArgument,
+  invalidType,
+  NODE_OPTIONS,
+  runtimeError,
+  stderrLogger,
+} from '../../runtime/internal.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
@@ -137,7 +146,11 @@ export function nodeBuckets(given: readonly (string | Atom | NodeBucket)[]): Nod
 /** The `storage` option with its default: a node that has a data directory uses it. */
 export function nodeStorage({ storage, dataDir }: QuorateOptions): StorageKind {
   if (storage === 'disk' && dataDir === null)
-    throw runtimeError('option_requires', { operation: 'startQuorate', argument: "storage: 'disk'", requires: 'a dataDir' });
+    throw runtimeError('option_requires', {
+      operation: 'startQuorate',
+      argument: "storage: 'disk'",
+      requires: 'a dataDir',
+    });
   return storage ?? (dataDir === null ? 'memory' : 'disk');
 }
 

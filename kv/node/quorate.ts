@@ -12,7 +12,19 @@
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
 import { LocalNode, realEnv, type Env } from '../../runtime/index.ts';
-import { assertKnown, assertNodeOptions, assertOptions, assertTimeout, asSystemLimit, knownEvent, logLine, reserveNames, runProcess, tellListeners, writeLog } from '../../runtime/internal.ts';
+import {
+  assertKnown,
+  assertNodeOptions,
+  assertOptions,
+  assertTimeout,
+  asSystemLimit,
+  knownEvent,
+  logLine,
+  reserveNames,
+  runProcess,
+  tellListeners,
+  writeLog,
+} from '../../runtime/internal.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
 import { Register } from '../keys/register.ts';
 import { Versions } from '../keys/versions.ts';
@@ -38,7 +50,17 @@ import { explainRestarting, servingUntil, STARTING, type Health } from './health
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
 import { metricsText } from './metric-families.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
-import { assertQuorateOptions, bucketsByStorage, lockTimes, loggerOf, nodeBuckets, nodeStorage, type NamedOptions, type NodeBucket, type QuorateOptions } from './quorate-options.ts';
+import {
+  assertQuorateOptions,
+  bucketsByStorage,
+  lockTimes,
+  loggerOf,
+  nodeBuckets,
+  nodeStorage,
+  type NamedOptions,
+  type NodeBucket,
+  type QuorateOptions,
+} from './quorate-options.ts';
 import { whenReady, type Ready } from './ready.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
 import { endOnSignals, forget, forgetAfter, guardStop, stopAtEnd } from './signals.ts';

@@ -38,8 +38,7 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
       await pause(env, RETRY_MS, signal);
       continue;
     }
-    if (status.isSettled)
-      return { role: status.members.includes(status.node) ? 'voter' : 'non-voter' };
+    if (status.isSettled) return { role: status.members.includes(status.node) ? 'voter' : 'non-voter' };
     if (env.now() >= deadline) {
       const why = status.waits.join(' ') || 'It is waiting to replace a missing member.';
       throw nodeStoreError('ready_timeout', 'not-applied', { node: status.node, why });

@@ -2,8 +2,26 @@
  * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
  * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
  */
-import { distChannel, Exit, hasCode, isDown, realEnv, type DistReport, type LocalNode, type Pid, type Self } from '../../runtime/index.ts';
-import { explainReason, mayBeThreadEnd, repeat, runProcess, sleep, subscribe, type EventOf } from '../../runtime/internal.ts';
+import {
+  distChannel,
+  Exit,
+  hasCode,
+  isDown,
+  realEnv,
+  type DistReport,
+  type LocalNode,
+  type Pid,
+  type Self,
+} from '../../runtime/index.ts';
+import {
+  explainReason,
+  mayBeThreadEnd,
+  repeat,
+  runProcess,
+  sleep,
+  subscribe,
+  type EventOf,
+} from '../../runtime/internal.ts';
 import { standInForLocks } from '../locks/deaf.ts';
 import { drainLocks } from '../locks/lock-server.ts';
 import { LOCK_STAND_IN } from '../locks/messages.ts';

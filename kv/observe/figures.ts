@@ -1,7 +1,8 @@
 /** What a node says of itself to the observer page, from what it counts anyway. */
 import type { ThreadStats } from '../../runtime/index.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
-import { explainStuck, isAnswered, type ClusterStatus } from '../membership/status.ts';
+import { describeConditions } from '../membership/log-messages.ts';
+import { isAnswered, type ClusterStatus } from '../membership/status.ts';
 import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigures, StoreStatus } from './answers.ts';
 
 type MeasuredBucket = ProposerMetrics & { readonly bucket: string };
@@ -56,7 +57,7 @@ function operationFigures(kind: OperationFigures['kind'], operations: ProposerMe
 }
 
 export function storeStatus(status: ClusterStatus): StoreStatus {
-  const { cluster, connected, clusterSize, configuration, clients, buckets } = status;
-  const waits = [...status.waits, ...explainStuck(status), ...(status.storageDiffers ?? [])];
+  const { cluster, connected, clusterSize, configuration, nonVoters: clients, buckets } = status;
+  const waits = [...status.waits, ...describeConditions(status.warnings)];
   return { cluster, hasQuorum: isAnswered(status), connected, clusterSize, waits, configuration, clients, buckets };
 }

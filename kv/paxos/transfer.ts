@@ -5,6 +5,7 @@
  * The invariant: of the members that are complete, at most `members - quorum` lack any chosen value. So any
  * `transferQuorum` of them hold every chosen value, and include a member of every quorum.
  */
+import { KeyMap } from '../key-map.ts';
 import type { Acceptor } from './acceptor.ts';
 import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import { NOTHING_HELD } from './change.ts';
@@ -85,15 +86,26 @@ export interface SourceState {
 /**
  * Merges what the sources hold for the same range of keys into the acceptor, and returns the keys whose entries have
  * changed. Registers are independent, so ranges can be read at different times. The acceptor may vote meanwhile.
+ * `ownKeys` are the keys that the acceptor already has in that range.
  */
-export function merge(acceptor: Acceptor, config: Config, states: readonly SourceState[]): Key[] {
+export function merge(
+  acceptor: Acceptor,
+  config: Config,
+  states: readonly SourceState[],
+  ownKeys: Iterable<Key> = [],
+): Key[] {
   for (const state of states) acceptor.floor = maxBallot(acceptor.floor, state.floor);
   acceptor.floor = maxBallot(acceptor.floor, floorAfterLoss(config.resetEpoch));
   acceptor.clock = Math.max(acceptor.clock, acceptor.floor.round);
   const changed: Key[] = [];
+  const unlisted = new KeyMap<true>();
+  for (const key of ownKeys) unlisted.set(key, true);
   for (const [key, held] of joined(states.map(({ entries }) => entries))) {
+    unlisted.delete(key);
     if (held !== null && mergeKey(acceptor, key, held, isReset(config))) changed.push(key);
   }
+  // All sources may have purged a key whose tombstone this member still has. It must learn that from their floor.
+  for (const key of unlisted.keys()) if (mergeKey(acceptor, key, [NOTHING_HELD], isReset(config))) changed.push(key);
   return changed;
 }
 

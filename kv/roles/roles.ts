@@ -6,14 +6,14 @@
  * `acceptors` are those in reach. A phase needs more than half of all that were started together; what they hold
  * decides, not who calls. Acceptors can be served on ports too (`servers.ts`).
  */
-import { StoreError } from '../errors.ts';
-import { encodeKey } from '../key.ts';
-import { Acceptor, createAcceptor, stepAcceptor, type AcceptorEffect } from '../paxos/acceptor.ts';
+import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../paxos/acceptor.ts';
 import { isLower, isZero, maxBallot, ZERO } from '../paxos/ballot.ts';
 import { EMPTY, makeCell } from '../paxos/change.ts';
-import { Accepted, Ballot, Nack, Promised, type Cell, type Config, type Entry, type RegisterRequest } from '../paxos/messages.ts';
 import { choice, quorumSize } from '../paxos/quorum.ts';
 import { adopt } from '../paxos/transfer.ts';
+import type { Accepted, Ballot, Cell, Config, Entry, Nack, Promised, RegisterRequest } from '../paxos/messages.ts';
+import { encodeKey } from '../key.ts';
+import { StoreError } from '../errors.ts';
 
 export type { Acceptor, Accepted, Ballot, Nack, Promised };
 

@@ -9,7 +9,7 @@ export type Shape = (value: unknown) => boolean;
 
 export const isText: Shape = (value) => typeof value === 'string';
 export const isFlag: Shape = (value) => typeof value === 'boolean';
-export const isCount: Shape = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
+export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 export const isWait: Shape = (value) => typeof value === 'number' && value >= 0;
 export { isName, isPid };
 

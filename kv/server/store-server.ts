@@ -4,7 +4,17 @@
  */
 import { Exit } from '../../runtime/index.ts';
 import { innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
-import { GenServer, Next, type AnyCall, type CallResult, type CastResult, type From, type InitResult, type MaybePromise, type RequestOf } from '../../supervisors/index.ts';
+import {
+  GenServer,
+  Next,
+  type AnyCall,
+  type CallResult,
+  type CastResult,
+  type From,
+  type InitResult,
+  type MaybePromise,
+  type RequestOf,
+} from '../../supervisors/index.ts';
 import { StateError } from '../errors.ts';
 import { tellTrouble } from './cast.ts';
 import { markInternal } from './processes.ts';

@@ -26,8 +26,9 @@ function* batchesOf({ info, acceptor, doubts }: Table): Generator<Uint8Array> {
   const records = new RecordWriter();
   records.create(info);
   records.record(info.id, { kind: 'floor', floor: acceptor.floor, clock: acceptor.clock });
-  for (const [node, { lives }] of doubts) for (const life of lives) records.record(info.id, { kind: 'doubt', node, life });
-  for (const cursor = acceptor.keys.snapshot(); cursor.advance(); ) {
+  for (const [node, { lives }] of doubts)
+    for (const life of lives) records.record(info.id, { kind: 'doubt', node, life });
+  for (const cursor = acceptor.keys.snapshot(); cursor.advance();) {
     records.entryAt(info.id, cursor);
     if (records.size >= BATCH_BYTES) yield records.take();
   }

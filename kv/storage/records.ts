@@ -6,7 +6,16 @@ import { TermWriter } from '../../runtime/internal.ts';
 import type { StoredRecord } from '../paxos/acceptor.ts';
 import type { Ballot, Key } from '../paxos/messages.ts';
 import { readEntry, writeEntry } from './entry-fields.ts';
-import { FieldReader, malformed, readBallot, readCount, readText, writeBallot, writeCount, writeText } from './fields.ts';
+import {
+  FieldReader,
+  malformed,
+  readBallot,
+  readCount,
+  readText,
+  writeBallot,
+  writeCount,
+  writeText,
+} from './fields.ts';
 import type { LogPosition, TableInfo } from './files.ts';
 import type { Cursor } from './keys/block.ts';
 import { writeEntryAt } from './keys/shards.ts';
@@ -120,7 +129,7 @@ export interface Replay {
 /** Throws `bad_frame`. */
 export function readRecords(content: Uint8Array, replay: Replay): void {
   const reader = new FieldReader(content, undefined, true);
-  for (let table = 0; !reader.isAtEnd; ) {
+  for (let table = 0; !reader.isAtEnd;) {
     const kind = reader.u8();
     if (kind === SELECT) table = readCount(reader);
     else if (kind === CREATE)

@@ -166,7 +166,8 @@ export class AcceptorEngine implements LocalAcceptor {
 
   #step(message: RegisterRequest, reply: (message: RegisterReply) => void): void {
     // The disk is far behind, so new values are dropped as a network would drop them.
-    if (this.#storage.isOverloaded && (message.kind === 'prepare' || message.kind === 'accept')) return this.noteDropped();
+    if (this.#storage.isOverloaded && (message.kind === 'prepare' || message.kind === 'accept'))
+      return this.noteDropped();
     const { learner } = this.#shared;
     if (learner?.isWatched === true) learner.offered(message);
     if (message.kind === 'prepare') {

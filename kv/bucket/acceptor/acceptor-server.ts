@@ -4,7 +4,16 @@
  */
 import { isTagged, type Atom } from '../../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../../runtime/internal.ts';
-import { GenServer, Next, type Call, type CallResult, type CastResult, type From, type InitResult, type RequestOf } from '../../../supervisors/index.ts';
+import {
+  GenServer,
+  Next,
+  type Call,
+  type CallResult,
+  type CastResult,
+  type From,
+  type InitResult,
+  type RequestOf,
+} from '../../../supervisors/index.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
 import { placeOf } from '../../paxos/quorum.ts';
 import { takeOrDrop } from '../../server/cast.ts';
@@ -60,7 +69,10 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     return Next.ok(null);
   }
 
-  protected override onCall({ selector, from, epoch }: RequestOf<AcceptorCall>, asker: From): CallResult<null, Uint8Array | null> {
+  protected override onCall(
+    { selector, from, epoch }: RequestOf<AcceptorCall>,
+    asker: From,
+  ): CallResult<null, Uint8Array | null> {
     if (this.#voter === null) return Next.reply(null, null);
     const { engine, lister } = this.#voter;
     const asked = epoch ?? engine.core.epoch;
@@ -73,7 +85,11 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     }
     const { self } = this;
     lister
-      .ask(from, selector?.prefix ?? null, (part) => void (self.signal.aborted || GenServer.reply(asker, votes() ? part : null, { self })))
+      .ask(
+        from,
+        selector?.prefix ?? null,
+        (part) => void (self.signal.aborted || GenServer.reply(asker, votes() ? part : null, { self })),
+      )
       .catch((error: unknown) => void (self.signal.aborted || self.exit(self.pid, error)));
     return Next.noreply(null);
   }
@@ -87,7 +103,8 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     if (message === SWEEP) {
       if (this.#voter?.engine.isCurrent === true) this.#voter.engine.sweep();
       this.self.sendAfter(SWEEP_MS, this.self.pid, SWEEP);
-    } else if (!this.#attachment.onMessage(message)) takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
+    } else if (!this.#attachment.onMessage(message))
+      takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
     return Next.noreply(null);
   }
 
@@ -121,7 +138,8 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     const engine = this.#voter?.engine;
     if (engine?.accepts(batch) === true) return engine.onRequests(batch);
     const place = this.#placeFor(batch);
-    const send = (bytes: Uint8Array): void => this.self.send(batch.from, replyTerm(batch.ticket, place, batch.epoch, 0, bytes));
+    const send = (bytes: Uint8Array): void =>
+      this.self.send(batch.from, replyTerm(batch.ticket, place, batch.epoch, 0, bytes));
     const clock = engine?.core.clock ?? 0;
     return this.#refusals.answer(batch, clock, (request) => this.#refusals.push(inactiveReply(request, place)), send);
   }

@@ -3,7 +3,16 @@
  * sees is filed as this acceptor's own observation; the erase is asked of the upkeep, and again by a slow sweep while
  * the key is still there. It holds nothing that cannot be made again from the table.
  */
-import { isDown, isNodeDown, isPid, type Atom, type Env, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
+import {
+  isDown,
+  isNodeDown,
+  isPid,
+  type Atom,
+  type Env,
+  type Ref,
+  type Self,
+  type TimerHandle,
+} from '../../../runtime/index.ts';
 import { nameAtom, SteadyMap } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { isName } from '../../key.ts';

@@ -4,7 +4,17 @@
  * only when its own clock must have told it long ago to stop. What is heard is the node's lock server: the next one
  * knows nothing of its tickets, and does not speak for them.
  */
-import { Exit, isDown, isPid, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
+import {
+  Exit,
+  isDown,
+  isPid,
+  type Down,
+  type Env,
+  type Pid,
+  type Ref,
+  type Self,
+  type TimerHandle,
+} from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { AcceptorEffect } from '../../paxos/acceptor.ts';
 import { sameBallot, ZERO } from '../../paxos/ballot.ts';

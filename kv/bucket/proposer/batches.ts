@@ -4,7 +4,16 @@ import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal
 import type { Config, RegisterRequest } from '../../paxos/messages.ts';
 import { acceptorName } from '../../server/bucket-names.ts';
 import type { Needs } from '../context.ts';
-import { createTicket, HINTS_MAX, pushRequest, REQUESTS_MAX, requestTerm, sealOf, type FarMember, type ReplyBatch } from '../wire.ts';
+import {
+  createTicket,
+  HINTS_MAX,
+  pushRequest,
+  REQUESTS_MAX,
+  requestTerm,
+  sealOf,
+  type FarMember,
+  type ReplyBatch,
+} from '../wire.ts';
 
 interface Recipient extends FarMember {
   readonly place: number;

@@ -14,7 +14,16 @@ import { GAVE_UP } from '../../paxos/decide.ts';
 import type { Chosen, Forget, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
-import { cancelOperation, createProposer, startOperation, stepClock, stepConfig, stepConnected, stepReply, stepTime } from '../../paxos/proposer.ts';
+import {
+  cancelOperation,
+  createProposer,
+  startOperation,
+  stepClock,
+  stepConfig,
+  stepConnected,
+  stepReply,
+  stepTime,
+} from '../../paxos/proposer.ts';
 import { sameMember } from '../../paxos/quorum.ts';
 import { STEPS_MAX } from '../../paxos/tickets.ts';
 import { Admission, AT_ONCE } from '../admission.ts';

@@ -4,7 +4,16 @@
  */
 import { Exit, tuple } from '../../../runtime/index.ts';
 import { innerOf } from '../../../runtime/internal.ts';
-import { GenServer, Next, type Call, type CallResult, type CastResult, type From, type InitResult, type RequestOf } from '../../../supervisors/index.ts';
+import {
+  GenServer,
+  Next,
+  type Call,
+  type CallResult,
+  type CastResult,
+  type From,
+  type InitResult,
+  type RequestOf,
+} from '../../../supervisors/index.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { castTo, CLUSTER, takeOrDrop, tellTrouble } from '../../server/cast.ts';
@@ -130,7 +139,8 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   }
 
   override handleInfo(message: unknown): CastResult<null> {
-    if (this.#attachment?.onMessage(message) !== true) takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
+    if (this.#attachment?.onMessage(message) !== true)
+      takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
     return Next.noreply(null);
   }
 

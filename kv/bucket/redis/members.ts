@@ -11,7 +11,14 @@ import type { Config, Key, MemberId, RegisterRequest } from '../../paxos/message
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
-import { SWEEP_TIMES, type ForeignLog, type ForeignMembers, type LocalProposer, type Names, type SweepTimes } from '../context.ts';
+import {
+  SWEEP_TIMES,
+  type ForeignLog,
+  type ForeignMembers,
+  type LocalProposer,
+  type Names,
+  type SweepTimes,
+} from '../context.ts';
 import { writePart } from '../listing.ts';
 import type { Selector } from '../selector.ts';
 import { besideOf, RedisServer, type RedisClient } from './client.ts';

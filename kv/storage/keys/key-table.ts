@@ -144,7 +144,7 @@ export class KeyTable implements Entries {
     for (let shard = Math.floor(start / POSITIONS_PER_SHARD); shard < SHARDS; shard++) {
       this.#sleepAll();
       const found: (readonly [number, Key])[] = [];
-      for (const cursor = new Cursor(this.#shards[shard]?.freeze() ?? []); cursor.advance(); ) {
+      for (const cursor = new Cursor(this.#shards[shard]?.freeze() ?? []); cursor.advance();) {
         const key = cursor.block.key(cursor.at);
         const position = positionOf(key);
         if (position >= start) found.push([position, key]);
@@ -155,7 +155,7 @@ export class KeyTable implements Entries {
 
   /** The keys that exist when the first one is requested. */
   *keys(): IterableIterator<Key> {
-    for (const cursor = this.snapshot(); cursor.advance(); ) yield cursor.block.key(cursor.at);
+    for (const cursor = this.snapshot(); cursor.advance();) yield cursor.block.key(cursor.at);
   }
 
   [Symbol.iterator](): Iterator<KeyedEntry> {

@@ -256,7 +256,7 @@ test('a lost boot record is replaced by the new one of the same name', async () 
     const [a, b, c] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     await PaxosKV.put('key', 'key');
     await c.stop();
-    cluster.loseRecord(3);
+    cluster.loseDirectory(3);
     const again = await cluster.start(3);
     await settled(a, b, again);
     assert.equal(a.status?.configuration?.epoch, 2);

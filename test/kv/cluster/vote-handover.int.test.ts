@@ -313,7 +313,7 @@ test('a founder that comes back with an empty folder waits for its lookup, and j
     await green.ready();
     await blue.stop();
     await green.kv.put('colour', 'green');
-    cluster.loseRecord(1);
+    cluster.loseDirectory(1);
     const again = await cluster.start(1, { ...ALONE, join: () => delay(100, [green.node.name]) });
     await again.ready();
     assert.deepEqual(await again.kv.put('colour', 'blue'), { ok: true, value: 'green' });

@@ -1,20 +1,14 @@
-/**
- * A cluster of nodes in one thread over the memory transport, with boot records in memory that survive a node's stop.
- */
-import {
-  createMemoryStorage,
-  startQuorate,
-  type Quorate,
-  type QuorateOptions,
-  type RecordStorage,
-} from '../../../kv/index.ts';
+/** A cluster of nodes in one thread, over the memory transport and with simulated disks. */
+import { startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
+import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
+import { Random } from '../../../kv/testing/random.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { LocalNode } from '../../../runtime/index.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Connection, Transport } from '../../../runtime/transport/transport.ts';
+import { LogRecorder } from '../../kit/log.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { until } from '../../kit/wait.ts';
-import { LogRecorder } from '../../kit/log.ts';
 
 export { until as eventually };
 
@@ -61,20 +55,20 @@ class Plug {
 export class InsideCluster {
   readonly #network: MemoryNetwork = new MemoryNetwork({ env: realEnv });
   readonly #plugs: Map<string, Plug> = new Map();
-  readonly #storages: Map<number, RecordStorage> = new Map();
+  /** By path. They outlive the nodes, as disks do. */
+  readonly #disks: Map<string, FaultyDisk> = new Map();
   readonly #nodes: Map<number, Quorate> = new Map();
   readonly log: string[] = [];
   readonly logged: LogRecorder = new LogRecorder();
 
   async start(number: number, options: Partial<QuorateOptions> = {}): Promise<Quorate> {
-    const storage = this.#storages.get(number) ?? createMemoryStorage();
-    this.#storages.set(number, storage);
     const quorate = await startQuorate({
       name: this.name(number),
       cookie: 'inside',
       threads: 0,
       transport: this.#plugOf(this.name(number)).transport(),
-      recordStorage: storage,
+      dataDir: `/n${number}`,
+      env: { ...realEnv, folder: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), place: path }) },
       logger: (level, text, fields) => {
         this.log.push(`${number}: ${text}`);
         this.logged.logger(level, text, fields);
@@ -104,6 +98,8 @@ export class InsideCluster {
 
   /** Ends a node as a kill of its program would: nothing is said to the others, and nothing is given up. */
   async crash(quorate: Quorate): Promise<void> {
+    const directory = `/${quorate.node.name.split('@')[0]}`;
+    for (const path of [directory, `${directory}/buckets`]) this.disk(path).endLife();
     quorate.node.scheduler.stop(Exit.kill);
     await quorate.node.stop();
   }
@@ -123,9 +119,16 @@ export class InsideCluster {
     return plug;
   }
 
-  /** The next start of that node begins with a new boot record. */
-  loseRecord(number: number): void {
-    this.#storages.delete(number);
+  /** The simulated directory at a path such as `/n1` or `/n1/buckets`. */
+  disk(path: string): FaultyDisk {
+    const disk = this.#disks.get(path) ?? new FaultyDisk(new Random(1));
+    this.#disks.set(path, disk);
+    return disk;
+  }
+
+  /** The next start of that node finds an empty data directory. */
+  loseDirectory(number: number): void {
+    for (const path of [`/n${number}`, `/n${number}/buckets`]) this.#disks.delete(path);
   }
 
   name(number: number): string {
