@@ -149,9 +149,9 @@ export async function withInside(fn: (cluster: InsideCluster) => Promise<void>):
   }
 }
 
-/** Resolves when every node has its seats, has merged, and sees all the others. */
+/** Resolves when every node sees a quorum and reports no condition. */
 export async function settled(...nodes: Quorate[]): Promise<void> {
   const isSettled = (): boolean =>
-    nodes.every(({ status }) => status !== null && status.hasQuorum && status.waits.length === 0);
+    nodes.every(({ status }) => status !== null && status.hasQuorum && status.conditions.length === 0);
   await until(isSettled, () => JSON.stringify(nodes.map((n) => n.status)));
 }
