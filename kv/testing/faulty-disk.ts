@@ -36,6 +36,7 @@ function patched(before: Buffer, patches: readonly Patch[]): Buffer {
 
 export class FaultyDisk {
   readonly #random: Random;
+  readonly #isFull: () => boolean;
   #names: Map<string, Content> = new Map();
   #syncedNames: Map<string, Content> = new Map();
   #lives = 0;
@@ -46,12 +47,18 @@ export class FaultyDisk {
   /** Of the present life, those that were not closed. */
   readonly #open: Set<object> = new Set();
 
-  constructor(random: Random) {
+  /** While `isFull` returns true, no file can grow, regardless of `freeBytes`. */
+  constructor(random: Random, isFull: () => boolean = () => false) {
     this.#random = random;
+    this.#isFull = isFull;
   }
 
   get bytes(): number {
     return [...this.#names.values()].reduce((sum, { cache }) => sum + cache.length, 0);
+  }
+
+  get #room(): number {
+    return this.#isFull() ? 0 : Math.max(0, this.freeBytes - this.bytes);
   }
 
   get openFiles(): number {
@@ -90,7 +97,7 @@ export class FaultyDisk {
           this.#names.delete(from);
         }),
       remove: (name) => turn().then(() => void this.#names.delete(name)),
-      freeBytes: () => turn().then(() => Math.max(0, this.freeBytes - this.bytes)),
+      freeBytes: () => turn().then(() => this.#room),
       sync: () => turn().then(() => void (this.#syncedNames = new Map(this.#names))),
     };
   }
@@ -162,7 +169,7 @@ export class FaultyDisk {
   }
 
   #write(content: Content, { position, bytes }: Patch): void {
-    const room = Math.max(0, content.cache.length - position + Math.max(0, this.freeBytes - this.bytes));
+    const room = Math.max(0, content.cache.length - position + this.#room);
     const patch = { position, bytes: bytes.subarray(0, Math.min(bytes.length, room)) };
     if (room > 0) {
       content.cache = patched(content.cache, [patch]);

@@ -1,6 +1,6 @@
 /**
- * One run of a node's program on a simulated machine: its `Env`, its record's storage, and the ways in which it ends or
- * stands still. When it has ended nothing of it runs any more, and nothing that it still tries reaches the world.
+ * One incarnation of a node on a simulated machine: its `Env`, and the ways in which it ends or pauses. After it has
+ * ended, none of its code runs and none of its pending I/O takes effect.
  */
 import { AsyncResource } from 'node:async_hooks';
 import type { Env, Folder, TimerHandle } from '../../runtime/index.ts';
@@ -21,12 +21,11 @@ const NO_TIMER: TimerHandle = { cancel: () => undefined };
 export interface Machine {
   readonly name: string;
   readonly place: number;
-  disk: BootRecord | null;
-  /** Where the values of buckets are, by folder. */
+  /** The simulated directories, by path. Clearing the map replaces the disk with an empty one. */
   readonly folders: Map<string, FaultyDisk>;
-  /** How many faults keep it full. */
+  /** The disk is full while this count of faults is above 0. */
   fullDisk: number;
-  /** Until then it hangs: what it is asked for is done afterwards. */
+  /** The disk hangs until this time and then completes what it was asked for. */
   diskBackMs: number;
   /** Of the system's clock against true time. */
   skewMs: number;
@@ -43,13 +42,11 @@ export interface LifeOptions {
   readonly seed: number;
   /** How long the disk takes. */
   readonly saveMs: () => number;
-  readonly onSaved: (record: BootRecord) => void;
 }
 
 export class Life {
   readonly machine: Machine;
   readonly env: Env;
-  readonly storage: RecordStorage;
   /** Timers that keep the program alive, and neither ran nor were cancelled. */
   timers = 0;
   isOver = false;
@@ -71,7 +68,6 @@ export class Life {
     this.machine = options.machine;
     this.#random = new Random(options.seed);
     this.env = this.#createEnv();
-    this.storage = this.#createStorage();
   }
 
   get isFrozen(): boolean {
@@ -157,7 +153,7 @@ export class Life {
 
   #folder(path: string): Folder {
     const { folders } = this.machine;
-    const disk = folders.get(path) ?? new FaultyDisk(this.#random);
+    const disk = folders.get(path) ?? new FaultyDisk(this.#random, () => this.machine.fullDisk > 0);
     folders.set(path, disk);
     return disk.open(
       () => new Promise<void>((resolve) => this.after(this.#hangMs() + this.#options.saveMs() / 4, '', resolve)),
@@ -205,25 +201,6 @@ export class Life {
     const { lateMs } = this.machine;
     const { nowMs } = this.#options.clockwork;
     return lateMs === 0 ? delayMs : Math.ceil((nowMs + delayMs) / lateMs) * lateMs - nowMs;
-  }
-
-  #createStorage(): RecordStorage {
-    const { machine, saveMs, onSaved } = this.#options;
-    return {
-      place: `the disk of ${machine.name}`,
-      folder: 'state',
-      load: () => Promise.resolve(machine.disk),
-      save: (record) =>
-        new Promise((resolve, reject) => {
-          this.after(this.#hangMs() + saveMs(), machine.fullDisk > 0 ? 'disk full' : 'saved', () => {
-            if (machine.fullDisk > 0) return reject(new Error(`${machine.name} has no space left`));
-            machine.disk = record;
-            onSaved(record);
-            resolve();
-          });
-        }),
-      release: () => Promise.resolve(),
-    };
   }
 }
 

@@ -189,7 +189,7 @@ export class TestCluster {
     this.#world.network.heal();
   }
 
-  /** The program of a node ends at once, as by `kill -9`: what it had in memory is gone. */
+  /** Ends a node at once, as a power loss does: only what it had synced to its disk is sure to survive. */
   crash(node: NodeOrName): void {
     this.#world.crash(this.#running(node, 'crash'), true);
   }

@@ -15,6 +15,9 @@ import { SimulatedNetwork } from './simulated-network.ts';
 /** After that long a program is started again that could not start because the disk was full, or hung. */
 const START_AGAIN_MS = 300;
 
+/** The data directory on every simulated machine. */
+export const DATA_DIR = '/data';
+
 /** A machine with the program that runs on it now. */
 export interface Site extends Machine {
   life: Life | null;
@@ -27,7 +30,6 @@ export interface Site extends Machine {
 }
 
 export interface WorldHooks {
-  onSaved(site: Site, record: BootRecord): void;
   /** A program ended, or will not know what it knew. */
   onEnded(site: Site, life: Life): void;
   /** A node noticed that another is gone, or could not reach it. */
@@ -55,7 +57,7 @@ export abstract class SimulatedWorld {
   /** For what the simulation itself decides. */
   readonly random: Random;
   readonly sites: Site[] = [];
-  hooks: WorldHooks = { onSaved: idle, onEnded: idle, onLost: idle };
+  hooks: WorldHooks = { onEnded: idle, onLost: idle };
   readonly #options: WorldOptions;
   readonly #seeds: Random;
   #failure: Error | null = null;
@@ -83,7 +85,6 @@ export abstract class SimulatedWorld {
     this.sites.push({
       name: `n${place + 1}@127.0.0.1`,
       place,
-      disk: null,
       folders: new Map(),
       fullDisk: 0,
       diskBackMs: 0,
@@ -125,7 +126,6 @@ export abstract class SimulatedWorld {
       journal: this.journal,
       seed: this.#seeds.word(),
       saveMs: () => this.random.between(...this.#options.saveMs),
-      onSaved: (record) => this.hooks.onSaved(site, record),
     });
     site.life = life;
     const startedMs = this.nowMs;
@@ -135,7 +135,7 @@ export abstract class SimulatedWorld {
       threads: 0,
       join: this.sites.filter(({ name }) => name !== site.name).map(({ name }) => name),
       env: life.env,
-      recordStorage: life.storage,
+      dataDir: DATA_DIR,
       transport: this.network.transport(life),
       resolve: (name) => ({ host: name.split('@')[0] as string, port: 1 }),
       logger: (level, text, { code }) => {
@@ -159,7 +159,7 @@ export abstract class SimulatedWorld {
     );
   }
 
-  /** The program ends at once: what it knew is gone, what it saved is there. */
+  /** The machine loses power: the node's memory is gone, and so is part of what it had not synced. */
   crash(site: Site, isTold: boolean): void {
     const { life, quorate } = site;
     if (life === null) return;
