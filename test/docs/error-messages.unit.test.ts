@@ -1,7 +1,9 @@
 /** The only test of the wording of thrown errors. Other tests assert `code` and `details`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
+import { STORAGE_ERRORS } from '../../kv/storage/error-messages.ts';
 import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
 import {
   BadArgumentError,
@@ -19,6 +21,7 @@ const SAMPLES: ErrorDetails = {
   argument: 'isolated',
   base: 'GenServer',
   bucket: 'sessions',
+  command: 'quorate reset --data-dir /var/lib/app',
   copies: '',
   count: 31,
   errno: 'ENOENT',
@@ -27,24 +30,29 @@ const SAMPLES: ErrorDetails = {
   field: 'significant',
   found: 'a symbol',
   host: '10.0.0.1',
+  joining: 'n4@10.0.0.4',
   known: ['first', 'second'],
+  leaving: 'n3@10.0.0.3',
   limit: 30,
   module: './worker.js',
   modules: './setup.js',
   name: 'orders',
   node: 'n1@10.0.0.1',
+  nodes: ['n2@10.0.0.2', 'n3@10.0.0.3'],
   offset: 18,
   operation: 'spawn',
   option: 'cert',
   other: 'thread',
   owner: '#Pid<0.7.0>',
   path: 'message.users[1]',
+  peer: 'n2@10.0.0.2',
   pid: '#Pid<0.42.0>',
   port: 4369,
   problem: 'a sample problem',
   reason: 'refused',
   received: '3',
   receiver: 'an agent',
+  remedy: 'A sample remedy.',
   requires: 'threads: 0',
   role: 'client',
   server: 'Counter',
@@ -70,7 +78,10 @@ function renderAll(table: ErrorTable): string {
 }
 
 test('the messages of all errors match the snapshot', () => {
-  assertSnapshot('error-messages', [RUNTIME_ERRORS, OTP_ERRORS, NODE_ERRORS].map(renderAll).join('\n\n'));
+  assertSnapshot(
+    'error-messages',
+    [RUNTIME_ERRORS, OTP_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, NODE_ERRORS].map(renderAll).join('\n\n'),
+  );
 });
 
 test('an entry without a sample is detected', () => {

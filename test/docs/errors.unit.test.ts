@@ -1,20 +1,23 @@
 /** docs/errors.md has every code that an error of the package can have, and none that there is not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
 import { HEALTH_REASONS, NODE_LOG } from '../../kv/node/log-messages.ts';
+import { STORAGE_ERRORS } from '../../kv/storage/error-messages.ts';
 import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
 import type { ErrorTable } from '../../runtime/errors.ts';
 import { RUNTIME_LOG } from '../../runtime/log-messages.ts';
 import { OTP_ERRORS } from '../../supervisors/error-messages.ts';
 import { readRepositoryTexts } from '../tooling/repository.ts';
 
-const TABLES: readonly ErrorTable[] = [RUNTIME_ERRORS, OTP_ERRORS, NODE_ERRORS];
+const TABLES: readonly ErrorTable[] = [RUNTIME_ERRORS, OTP_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, NODE_ERRORS];
 /** These codes belong to log lines, and docs/logging.md explains them. */
 const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table) => Object.keys(table)));
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
-const SOURCES = /^(?:kv\/(?!cli|observe\/page|node\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+const SOURCES =
+  /^(?:kv\/(?!cli|observe\/page|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
 
 /** Where those sources name a code: in a constructor call, in a `code` or `reason` field, or in a type or a list. */
 const PLACES: readonly RegExp[] = [
