@@ -154,7 +154,7 @@ function survey(state: State, context: Context): void {
     config,
     nodes: state.nodes,
     join: state.join.filter((name) => name !== own.name),
-    discoveryMs: mayFindCluster(state) ? DISCOVERY_MS : 0,
+    discoveryMs: awaitsAnswers(state) ? DISCOVERY_MS : 0,
     takeoverMs: state.settings.takeoverMs,
     destroy: bucketToDestroy(state, request) ?? expiredBucket(state),
   });
@@ -213,13 +213,14 @@ function observeMembers(state: State, roster: Roster, nowMs: number): Partial<No
   return { seesQuorum, missing, overdue };
 }
 
-/** Whether a cluster may exist that has not contacted this node yet. */
-function mayFindCluster({ settings, join, peers, unreachable, hard }: State): boolean {
+/** Whether a cluster, or a node that runs on the original of this directory, may not have answered yet. */
+function awaitsAnswers({ settings, join, peers, unreachable, hard }: State): boolean {
   // Anybody can dial with a wrong cookie under a node's name, so that does not show where the node is.
   const isAbsent = (name: NodeName): boolean =>
     unreachable.has(name) && unreachable.get(name) !== 'dials_with_bad_cookie';
   const isUnknown = (name: NodeName): boolean =>
     name !== hard.name && peers.get(name)?.status == null && !isAbsent(name);
+  if (hard.config !== null) return hard.config.members.some(({ id, name }) => id === hard.id && isUnknown(name));
   return settings.listensFirst === true || join.some(isUnknown);
 }
 

@@ -101,9 +101,12 @@ const STEPS: Readonly<Record<Proposal['step']['kind'], string>> = {
 };
 
 function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no_quorum']): string {
-  const waiting = joining.length === 0 ? '' : ` Not joined yet: ${list(joining)}. Joining needs a quorum.`;
+  const waiting =
+    joining.length === 0
+      ? ''
+      : ` ${list(joining)} ${joining.length === 1 ? 'has' : 'have'} not joined yet, and joining needs a quorum.`;
   return (
-    `No quorum: ${available} of the ${needed} members that are needed can vote.${waiting} Start ${list(nodes)}, or check the network. ` +
+    `No quorum: ${needed} members are needed, and ${available} can vote.${waiting} Start ${list(nodes)}, or check the network. ` +
     `Only if their data is permanently lost, run ${FORCE}.`
   );
 }

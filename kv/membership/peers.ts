@@ -4,10 +4,10 @@ import type { NodeStatus, StatusMessage } from './messages.ts';
 import { namesOf } from './roster.ts';
 import { learn, type Context, type Peer, type State } from './state.ts';
 
-const DIAL_MS = 500;
+const DIAL_MS = 125;
 const DIAL_MS_MAX = 2000;
 /** A node that is neither a member nor configured is forgotten after this many dials. It dials when it is back. */
-const STRANGER_DIALS = 3;
+const STRANGER_DIALS = 5;
 
 export type Refusal = 'cluster_mismatch' | 'bootstrap_mismatch' | 'duplicate_member_id';
 

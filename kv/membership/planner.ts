@@ -24,7 +24,7 @@ export interface Facts {
   readonly nodes: readonly [NodeStatus, ...NodeStatus[]];
   /** The nodes that this node was told to join. */
   readonly join: readonly NodeName[];
-  /** How long an existing cluster may need to contact this node. */
+  /** How long this node should wait for nodes that it has not heard from yet. */
   readonly discoveryMs: number;
   /** How long a lock holder may continue after its last heartbeat. */
   readonly takeoverMs: number;
@@ -86,7 +86,7 @@ export function planNext(facts: Facts): Plan {
   // A request that is blocked must not keep the cluster from repairing itself.
   const requested = ifViable(roster, planRequest(roster));
   const plans = [
-    planRepair(roster),
+    planRepair(roster, facts),
     facts.destroy === null ? null : propose({ kind: 'destroy', bucket: facts.destroy }, facts.nodes[0]),
     requested,
     ifViable(roster, planVacancy(roster)),
@@ -142,11 +142,12 @@ function planRecovery(roster: Roster, { takeoverMs }: Facts): Plan {
 }
 
 /** A member replaces itself after a loss or a rename. A node with a new directory replaces the one that had its name. */
-function planRepair(roster: Roster): Plan {
+function planRepair(roster: Roster, { discoveryMs }: Facts): Plan {
   const lost = roster.nodesThatAre('lost').find((node) => roster.mayJoin(node));
   if (lost !== undefined) return replace(lost, lost);
   const renamed = roster.nodesThatAre('complete').find((node) => placeOf(roster.config, node) < 0);
-  if (renamed !== undefined) return { ...replace(renamed, renamed), copiesFirst: false, delayMs: RENAME_DELAY_MS };
+  if (renamed !== undefined)
+    return { ...replace(renamed, renamed), copiesFirst: false, delayMs: RENAME_DELAY_MS + discoveryMs };
   for (const member of roster.membersThatAre('missing')) {
     const successor = roster.candidates.find(({ name }) => name === member.name);
     if (successor !== undefined) return replace(member, successor);
