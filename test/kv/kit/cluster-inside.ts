@@ -4,6 +4,7 @@ import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
 import { Random } from '../../../kv/testing/random.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { LocalNode } from '../../../runtime/index.ts';
+import { offerDefaultScheduler } from '../../../runtime/node/default.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Connection, Transport } from '../../../runtime/transport/transport.ts';
 import { LogRecorder } from '../../kit/log.ts';
@@ -58,11 +59,13 @@ export class InsideCluster {
   /** By path. They outlive the nodes, as disks do. */
   readonly #disks: Map<string, FaultyDisk> = new Map();
   readonly #nodes: Map<number, Quorate> = new Map();
+  /** Resolves when all starts so far have finished. */
+  #started: Promise<void> = Promise.resolve();
   readonly log: string[] = [];
   readonly logged: LogRecorder = new LogRecorder();
 
   async start(number: number, options: Partial<QuorateOptions> = {}): Promise<Quorate> {
-    const quorate = await startQuorate({
+    const starting = startQuorate({
       name: this.name(number),
       cookie: 'inside',
       threads: 0,
@@ -75,7 +78,16 @@ export class InsideCluster {
       },
       ...options,
     });
+    const earlier = this.#started;
+    this.#started = starting.then(
+      () => earlier,
+      () => earlier,
+    );
+    const quorate = await starting;
     this.#nodes.set(number, quorate);
+    // The first node must become the default node of the thread, which its own `env` prevents.
+    await earlier;
+    if (options.env === undefined) offerDefaultScheduler(quorate.node.scheduler);
     return quorate;
   }
 
