@@ -17,12 +17,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, isAbsolute, join, sep } from 'node:path';
-import { showFileError, showPath } from '../../runtime/internal.ts';
 import { hasCode, type Env } from '../../runtime/index.ts';
-import { randomId } from '../server/random-id.ts';
+import { showFileError, showPath } from '../../runtime/internal.ts';
 import { readVariable } from '../node/settings.ts';
+import { randomId } from '../server/random-id.ts';
+import { unusable } from '../storage/error-messages.ts';
 import { CommandError } from './exit-codes.ts';
-import { explainFolder } from './local-state.ts';
 
 const COOKIE_FILE = 'cookie';
 const COOKIE_BYTES = 24;
@@ -136,7 +136,7 @@ export function keepCookie(folder: string, env: Env): string {
     linkSync(beside, file);
   } catch (error) {
     if (!hasCode(error, 'EEXIST')) {
-      throw new CommandError('state', `cannot write ${file} ${explainFolder(error)}`, error);
+      throw unusable(file, error);
     }
   } finally {
     rmSync(beside, { force: true });

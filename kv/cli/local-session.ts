@@ -14,7 +14,7 @@ import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { CommandError, exitOf } from './exit-codes.ts';
 import { givenCookie, keepCookie } from './cookie.ts';
-import { nodeFolder, openDataDirectory, dataDirectory } from './local-state.ts';
+import { nodeDirectory, openDataDirectory, dataDirectory } from './local-state.ts';
 import { createHelp } from './help.ts';
 import { createInspection } from './inspect.ts';
 import type { NodeCommand } from './commands.ts';
@@ -161,7 +161,7 @@ function startNode(
     name,
     cookie,
     clusterSize: command.clusterSize,
-    dataDir: nodeFolder(folder, name),
+    dataDir: nodeDirectory(folder, name),
     storage: command.storage,
     join: command.join,
     ...(command.founders === undefined ? {} : { founders: command.founders }),

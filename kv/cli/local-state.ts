@@ -1,17 +1,16 @@
-/**
- * What local nodes keep on this machine: one folder, in it the cookie that they share (cookie.ts), and a folder for
- * each node's boot record.
- */
+/** The directory of the local nodes. It has their shared cookie (cookie.ts) and one data directory per node. */
 import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/index.ts';
 import { makeFolder } from '../../runtime/internal.ts';
 import { assertDataDir } from '../membership/options.ts';
+import { inspectDataDirectory } from '../storage/data-directory.ts';
 import { userDataDirectory } from '../storage/default-directory.ts';
+import { unusable } from '../storage/error-messages.ts';
 import { CommandError } from './exit-codes.ts';
 
-/** The folder of all local nodes: the given one, or the user's. Throws `state` when there is none. */
+/** The given directory, or the user's default. Throws `state` if there is neither. */
 export function dataDirectory(given: string | undefined): string {
   try {
     assertDataDir(given);
@@ -21,42 +20,41 @@ export function dataDirectory(given: string | undefined): string {
   }
 }
 
-export function nodeFolder(folder: string, nodeName: string): string {
-  return join(folder, encodeURIComponent(nodeName));
+export function nodeDirectory(directory: string, nodeName: string): string {
+  return join(directory, encodeURIComponent(nodeName));
 }
 
-/** Why, and what helps. With another folder a node that has run would be a new one, and might found a cluster. */
-export function explainFolder(error: unknown): string {
-  const remedy = remedyOf(error, 'read and write');
-  return `(${(error as Error).message}): ${remedy}a node that has nothing there yet can be given another --data-dir`;
-}
-
-/** Makes the folder when it is missing. Rejects with `state` when it cannot be used. */
-export async function openDataDirectory(folder: string): Promise<void> {
+/** Creates the directory if it is missing. Rejects with `state_unusable`. */
+export async function openDataDirectory(directory: string): Promise<void> {
   try {
-    await makeFolder(folder);
-    accessSync(folder, constants.W_OK | constants.R_OK);
+    await makeFolder(directory);
+    accessSync(directory, constants.W_OK | constants.R_OK);
   } catch (error) {
-    throw new CommandError('state', `cannot use ${folder} for state ${explainFolder(error)}`, error);
+    throw unusable(directory, error);
   }
 }
 
-/** Whose folder it is, and whose those in it are, whatever they are called. */
-export async function nodesIn(folder: string): Promise<string[]> {
-  const below = foldersIn(folder).map(async ({ node, path }) => node ?? ownerOf(path));
-  return (await Promise.all([ownerOf(folder), ...below])).filter((name) => name !== null);
+/** The nodes that use the directory or one of its subdirectories. */
+export async function nodesIn(directory: string): Promise<string[]> {
+  const below = subdirectories(directory).map(async ({ node, path }) => node ?? nodeIn(path));
+  return (await Promise.all([nodeIn(directory), ...below])).filter((name) => name !== null);
 }
 
-/** `node`: the one that it is named after, as `nodeFolder` does it. */
-export function foldersIn(folder: string): { readonly path: string; readonly node: string | null }[] {
+/** A directory that cannot be read, such as lost+found, must not keep a command from finding the other nodes. */
+async function nodeIn(path: string): Promise<string | null> {
+  return (await inspectDataDirectory(path).catch(() => null))?.node ?? null;
+}
+
+/** `node` is set for a subdirectory that `nodeDirectory` has named. Throws `state_unusable`. */
+export function subdirectories(directory: string): { readonly path: string; readonly node: string | null }[] {
   try {
-    return readdirSync(folder, { withFileTypes: true })
+    return readdirSync(directory, { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
       .map((entry) => entry.name)
       .sort()
-      .map((name) => ({ path: join(folder, name), node: name.includes('%40') ? unescape(name) : null }));
+      .map((name) => ({ path: join(directory, name), node: name.includes('%40') ? unescape(name) : null }));
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return [];
-    throw new CommandError('state', `cannot read ${folder} ${explainFolder(error)}`, error);
+    throw unusable(directory, error);
   }
 }

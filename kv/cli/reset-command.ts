@@ -1,61 +1,59 @@
-/** `quorate reset`: removes what stopped local nodes remember of their cluster, and says what that gives up. */
+/** `quorate reset` deletes the keys and the cluster membership of stopped local nodes. */
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { hasCode } from '../../runtime/index.ts';
 import { readVariable } from '../node/settings.ts';
-import { removeRecord } from '../schedule/register.ts';
+import {
+  inspectDataDirectory,
+  resetCommand,
+  resetDataDirectories,
+  type DirectoryContents,
+} from '../storage/data-directory.ts';
 import type { ResetCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { dataDirectory, foldersIn, nodeFolder } from './local-state.ts';
+import { dataDirectory, nodeDirectory, subdirectories } from './local-state.ts';
 import { printLines } from './print.ts';
 
+type Selected = DirectoryContents & { readonly path: string };
+
 export async function runResetCommand(command: ResetCommand): Promise<number> {
-  // who has set the variable means that node, and not those in the user's folder
   const named = command.dataDir ?? readVariable('QUORATE_DATA_DIR', process.env) ?? undefined;
-  const folder = dataDirectory(named);
-  // the name of a node, where its folder has that encoded
-  const meant = nodeFolder(dirname(folder), basename(folder));
-  if (!existsSync(folder) && existsSync(meant))
-    throw new CommandError('state', `there is no ${folder}: ${resetCommandFor(meant)} forgets that node`);
-  const spared: string[] = [];
-  const running: string[] = [];
-  let removed = 0;
-  const forget = async (name: string, own: string): Promise<void> => {
-    try {
-      const wasKept = await hasValues(own);
-      // the user's folder has the nodes of all his projects
-      if (wasKept && named === undefined) return void spared.push(name);
-      if (!(await removeRecord(own))) return;
-      removed += 1;
-      printLines([`${name} is forgotten${wasKept ? ', and its values are deleted' : ''}`]);
-    } catch (error) {
-      if (hasCode(error, 'state_in_use')) running.push(name);
-      else throw new CommandError('state', (error as Error).message, error);
-    }
-  };
-  // first, as it may turn out to be the folder of something else
-  await forget(`the node in ${folder}`, folder);
-  // who names the folder of a node means that one alone
-  const isOfOne = named !== undefined && removed + running.length > 0;
-  if (!isOfOne)
-    await Promise.all(foldersIn(folder).flatMap(({ node, path }) => (node === null ? [] : forget(node, path))));
-  if (removed > 0) {
-    printLines([
-      'A node that is forgotten comes back as a new one. Where a majority of the founders is, another cluster may be founded.',
-    ]);
-  } else if (running.length + spared.length === 0) printLines([`nothing to forget in ${folder}`]);
-  // not with the folder above, which may be that of anything
-  for (const { path: own } of foldersIn(folder).filter(({ node }) => isOfOne || node === null)) {
-    const owner = await ownerOf(own);
-    if (owner !== null) printLines([`${owner} has a folder of its own there: ${resetCommandFor(own)} forgets it`]);
-  }
-  const left = running.length === 0 ? [] : [`still running: ${running.sort().join(', ')}; stop them first`];
-  if (spared.length > 0) {
-    left.push(
-      `not forgotten, for the values on disk: ${spared.sort().join(', ')}; ${resetCommandFor(nodeFolder(folder, spared[0] ?? ''))} ` +
-        `deletes those of one node, ${resetCommandFor(folder)} those of all`,
-    );
-  }
-  if (left.length > 0) throw new CommandError('state', left.join('; '));
+  const directory = dataDirectory(named);
+  assertNotNodeName(directory);
+  const selected = await select(directory);
+  // The default directory has the nodes of all of the user's projects.
+  if (named === undefined) assertNoData(directory, selected);
+  await resetDataDirectories(selected.map(({ path }) => path));
+  const lines = selected.map(({ node, path }) => `Reset ${node ?? 'the node'} in ${path}.`);
+  printLines(lines.length > 0 ? lines : [`Nothing to reset in ${directory}.`]);
   return EXIT_CODES.ok.code;
+}
+
+/** The directory itself if it belongs to a node. Otherwise, its subdirectories that are named after a node. */
+async function select(directory: string): Promise<Selected[]> {
+  const own = await inspect(directory);
+  if (own.length > 0) return own;
+  const paths = subdirectories(directory).flatMap(({ node, path }) => (node === null ? [] : path));
+  return (await Promise.all(paths.map(inspect))).flat();
+}
+
+async function inspect(path: string): Promise<Selected[]> {
+  const contents = await inspectDataDirectory(path);
+  return contents === null ? [] : [{ ...contents, path }];
+}
+
+/** The name of a node's directory is URL-encoded, which is easy to overlook. */
+function assertNotNodeName(directory: string): void {
+  const encoded = nodeDirectory(dirname(directory), basename(directory));
+  if (!existsSync(directory) && existsSync(encoded))
+    throw new CommandError('state', `${directory} does not exist. To reset that node, run ${resetCommand(encoded)}.`);
+}
+
+function assertNoData(directory: string, selected: readonly Selected[]): void {
+  const stored = selected.find(({ hasData }) => hasData);
+  if (stored === undefined) return;
+  throw new CommandError(
+    'state',
+    `Nothing was deleted, because ${stored.path} may hold keys. To reset that node, run ${resetCommand(stored.path)}. ` +
+      `To reset all local nodes, run ${resetCommand(directory)}.`,
+  );
 }

@@ -55,25 +55,32 @@ export interface OperationFigures {
   readonly durations: readonly number[];
 }
 
-export type MemberState = 'active' | 'merging' | 'missing' | 'restarted';
+export type MemberState = 'voting' | 'catching_up' | 'failed' | 'missing';
 
-interface Seats {
-  readonly seats: number;
-  readonly quorum: number;
-  readonly members: readonly { readonly name: string; readonly state: MemberState }[];
+export interface ObservedCondition {
+  readonly code: string;
+  readonly text: string;
 }
 
-/** How a node sees its cluster: the part of `ClusterStatus` that is shown. */
+/** The part of `ClusterStatus` that is shown. */
 export interface StoreStatus {
   readonly cluster: string | null;
-  /** Enough members vote: that they are connected is not enough. */
+  /** Whether a quorum votes in every bucket of the node. */
   readonly hasQuorum: boolean;
   readonly connected: number;
   readonly clusterSize: number;
-  readonly waits: readonly string[];
-  readonly configuration: Seats | null;
-  readonly clients: readonly string[];
-  readonly buckets: readonly (Seats & { readonly bucket: string })[];
+  /** The conditions and the warnings. */
+  readonly conditions: readonly ObservedCondition[];
+  readonly configuration: {
+    readonly quorum: number;
+    readonly members: readonly { readonly name: string; readonly state: MemberState }[];
+  } | null;
+  readonly nonVoters: readonly string[];
+  readonly buckets: readonly {
+    readonly bucket: string;
+    readonly nodes: readonly string[];
+    readonly hasQuorum: boolean;
+  }[];
 }
 
 export interface Happening {
@@ -102,8 +109,10 @@ export interface ObservedNode {
   readonly heardAtMs: number | null;
 }
 
-/** What needs a person, and what would help. */
+/** A problem and its remedy. */
 export interface Advice {
+  /** The code of a condition, or `members_missing`. */
+  readonly code: string;
   readonly level: 'note' | 'soon' | 'broken';
   readonly title: string;
   readonly text: string;

@@ -101,7 +101,7 @@ export class Collector {
     const said = answering.length === 0 ? [...this.#last] : answering;
     const names = said.flatMap(([, { figures }]) => [
       ...(figures.status?.configuration?.members.map(({ name }) => name) ?? []),
-      ...(figures.status?.clients ?? []),
+      ...(figures.status?.nonVoters ?? []),
     ]);
     return new Set([this.first, ...names]);
   }

@@ -1,7 +1,8 @@
 /** What a node says of itself to the observer page, from what it counts anyway. */
 import type { ThreadStats } from '../../runtime/index.ts';
+import { logTextOf } from '../../runtime/internal.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
-import { describeConditions } from '../membership/log-messages.ts';
+import { CONDITIONS } from '../membership/log-messages.ts';
 import { isAnswered, type ClusterStatus } from '../membership/status.ts';
 import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigures, StoreStatus } from './answers.ts';
 
@@ -57,7 +58,11 @@ function operationFigures(kind: OperationFigures['kind'], operations: ProposerMe
 }
 
 export function storeStatus(status: ClusterStatus): StoreStatus {
-  const { cluster, connected, clusterSize, configuration, nonVoters: clients, buckets } = status;
-  const waits = [...status.waits, ...describeConditions(status.warnings)];
-  return { cluster, hasQuorum: isAnswered(status), connected, clusterSize, waits, configuration, clients, buckets };
+  const { cluster, connected, clusterSize, configuration, nonVoters, buckets } = status;
+  const conditions = [...status.conditions, ...status.warnings].map((condition) => ({
+    code: condition.code,
+    text: logTextOf(CONDITIONS, condition),
+  }));
+  const hasQuorum = isAnswered(status);
+  return { cluster, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
 }

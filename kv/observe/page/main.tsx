@@ -100,11 +100,11 @@ interface HeadProps {
 
 function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
   const { status, nodes, seenFrom } = cluster;
-  const seats = status?.configuration;
+  const config = status?.configuration;
   const isWhole = status !== null && status.connected >= status.clusterSize;
   const health = status?.hasQuorum !== true ? 'broken' : 'well';
-  const spare = seats == null ? 0 : seats.members.filter(({ state }) => state === 'active').length - seats.quorum;
-  const members = seats?.members.length ?? 0;
+  const spare = config == null ? 0 : config.members.filter(({ state }) => state === 'voting').length - config.quorum;
+  const members = config?.members.length ?? 0;
   const answering = nodes.filter(({ silent }) => silent === null);
   return (
     <header class="top">

@@ -9,7 +9,7 @@ import { linkTo } from './route.ts';
 import { roleOf, useSeen } from './seen.ts';
 
 const MEMBERS_DRAWN_MAX = 7;
-const CLIENTS_DRAWN_MAX = 12;
+const NON_VOTERS_DRAWN_MAX = 12;
 const HEIGHT = 330;
 /** On a phone it is as wide as that, so that its words can be read. */
 const widthNow = (): number => (innerWidth < 760 ? 380 : 640);
@@ -36,16 +36,16 @@ const reachText = (reach: Reach): string =>
 
 export function ReachMap(): JSX.Element {
   const { cluster } = useSeen();
-  const seats = new Set(cluster.status?.configuration?.members.map(({ name }) => name));
-  const members = cluster.nodes.filter(({ node }) => seats.has(node));
-  const clients = cluster.nodes.filter(({ node }) => !seats.has(node));
-  const isSmall = members.length <= MEMBERS_DRAWN_MAX && clients.length <= CLIENTS_DRAWN_MAX;
-  return isSmall ? <Net members={members} clients={clients} /> : <Grid members={members} clients={clients} />;
+  const voters = new Set(cluster.status?.configuration?.members.map(({ name }) => name));
+  const members = cluster.nodes.filter(({ node }) => voters.has(node));
+  const nonVoters = cluster.nodes.filter(({ node }) => !voters.has(node));
+  const isSmall = members.length <= MEMBERS_DRAWN_MAX && nonVoters.length <= NON_VOTERS_DRAWN_MAX;
+  return isSmall ? <Net members={members} nonVoters={nonVoters} /> : <Grid members={members} nonVoters={nonVoters} />;
 }
 
 interface Nodes {
   readonly members: readonly ObservedNode[];
-  readonly clients: readonly ObservedNode[];
+  readonly nonVoters: readonly ObservedNode[];
 }
 
 interface Point {
@@ -54,10 +54,10 @@ interface Point {
 }
 
 /** On an ellipse, the first at its top left, so that three stand as on a desk. */
-function around(count: number, clients: number, width: number): Point[] {
-  const centre = { x: width / 2, y: clients > 0 ? 124 : HEIGHT / 2 - 8 };
+function around(count: number, nonVoters: number, width: number): Point[] {
+  const centre = { x: width / 2, y: nonVoters > 0 ? 124 : HEIGHT / 2 - 8 };
   if (count === 1) return [centre];
-  const [rx, ry] = count === 2 ? [0.27 * width, 0] : [0.3 * width, clients > 0 ? 86 : 112];
+  const [rx, ry] = count === 2 ? [0.27 * width, 0] : [0.3 * width, nonVoters > 0 ? 86 : 112];
   // its upper side is level
   const first = count === 2 ? Math.PI : -Math.PI / 2 - Math.PI / count;
   return Array.from({ length: count }, (_, i) => {
@@ -66,10 +66,10 @@ function around(count: number, clients: number, width: number): Point[] {
   });
 }
 
-function Net({ members, clients }: Nodes): JSX.Element {
+function Net({ members, nonVoters }: Nodes): JSX.Element {
   const { cluster, short } = useSeen();
   const width = widthNow();
-  const places = around(members.length, clients.length, width);
+  const places = around(members.length, nonVoters.length, width);
   const pairs = members.flatMap((a, i) => members.slice(i + 1).map((b, j) => [a, b, i, i + 1 + j] as const));
   return (
     <svg class="net" viewBox={`0 0 ${width} ${HEIGHT}`} role="group" aria-label="Who reaches whom">
@@ -82,13 +82,13 @@ function Net({ members, clients }: Nodes): JSX.Element {
           isTold={members.length <= 5}
         />
       ))}
-      {clients.map((client, i) => {
-        const x = (width * (i + 0.5)) / clients.length;
+      {nonVoters.map((nonVoter, i) => {
+        const x = (width * (i + 0.5)) / nonVoters.length;
         const lost = members.filter(
-          (member) => client.silent === null && member.silent === null && reachOf(client, member) === null,
+          (member) => nonVoter.silent === null && member.silent === null && reachOf(nonVoter, member) === null,
         );
         return (
-          <g key={client.node}>
+          <g key={nonVoter.node}>
             {lost.map((member) => (
               <path
                 key={member.node}
@@ -96,15 +96,15 @@ function Net({ members, clients }: Nodes): JSX.Element {
                 d={lineOf({ x, y: 278 }, places[members.indexOf(member)] as Point)}
               />
             ))}
-            <Dot node={client} at={{ x, y: 287 }} radius={9} />
+            <Dot node={nonVoter} at={{ x, y: 287 }} radius={9} />
           </g>
         );
       })}
-      {clients.length > 0 && <path class="way client" d={`M24 262H${width - 24}`} />}
+      {nonVoters.length > 0 && <path class="way non-voter" d={`M24 262H${width - 24}`} />}
       {members.map((member, i) => (
         <Dot key={member.node} node={member} at={places[i] as Point} radius={27} />
       ))}
-      {members.length === 0 && clients.length === 0 && (
+      {members.length === 0 && nonVoters.length === 0 && (
         <text x={width / 2} y={HEIGHT / 2} text-anchor="middle">
           {short(cluster.seenFrom)} knows no other node yet
         </text>
@@ -169,9 +169,9 @@ function Dot({
 }
 
 /** Rows and columns in the same order, so that a node that nobody reaches is a cross of red. */
-function Grid({ members, clients }: Nodes): JSX.Element {
+function Grid({ members, nonVoters }: Nodes): JSX.Element {
   const { cluster, short } = useSeen();
-  const rows = [...members, ...clients];
+  const rows = [...members, ...nonVoters];
   const size = rows.length > 24 ? 11 : Math.min(22, Math.floor(360 / members.length));
   return (
     <div class="scroll grid-map">

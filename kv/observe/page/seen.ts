@@ -33,7 +33,7 @@ export function roleOf({ status }: ClusterAnswer, { node, silent }: ObservedNode
   const member = status?.configuration?.members.find(({ name }) => name === node);
   if (member?.state === 'missing' || silent === 'gone') return ['gone', 'broken'];
   if (silent === 'late') return ['does not answer', 'soon'];
-  if (member?.state === 'merging') return ['takes over', 'soon'];
-  if (member?.state === 'restarted') return ['restarted', 'soon'];
-  return member === undefined ? ['client', 'none'] : ['votes', 'well'];
+  if (member?.state === 'catching_up') return ['catching up', 'soon'];
+  if (member?.state === 'failed') return ['disk failed', 'broken'];
+  return member === undefined ? ['non-voting', 'none'] : ['votes', 'well'];
 }

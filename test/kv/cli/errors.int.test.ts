@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import type { ExitName } from '../../../kv/cli/exit-codes.ts';
-import { nodeFolder } from '../../../kv/cli/local-state.ts';
+import { nodeDirectory } from '../../../kv/cli/local-state.ts';
 import { isLockThere, lockDirectory } from '../../../kv/storage/directory-lock.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
@@ -214,7 +214,7 @@ function inShell(machine: Machine, line: string): Promise<Ended> {
 test("reset forgets a program's own folder, by the option or the variable, and no other node then", async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
-  const own = nodeFolder(folder, 'n1@127.0.0.1');
+  const own = nodeDirectory(folder, 'n1@127.0.0.1');
   const start = (...more: string[]): Promise<Ended> =>
     machine.run(['node', '1', '--storage', 'memory', '--eval', '1', '--wait', '0', ...more]);
   await start();
@@ -235,7 +235,7 @@ test("reset forgets a program's own folder, by the option or the variable, and n
 
 test('reset deletes values only where a folder is named, and the advice for a damaged record names one', async (context) => {
   const machine = await Machine.create(context);
-  const own = nodeFolder(join(machine.folder, 'state', 'quorate'), 'n1@127.0.0.1');
+  const own = nodeDirectory(join(machine.folder, 'state', 'quorate'), 'n1@127.0.0.1');
   const run = (code: string): Promise<Ended> => machine.run(['node', '1', '--cluster-size', '1', '--eval', code]);
   await run('PaxosKV.put(1, "kept")');
   assertFailure(await machine.run(['reset']), 'state', /not forgotten, for the values on disk: n1@/);
@@ -340,7 +340,7 @@ test('a node that was on disk and is started without, or cannot read its record,
     'state',
     /keeps its values on this node's disk.*--data-dir \S*n1%40/,
   );
-  const record = join(nodeFolder(folder, 'n1@127.0.0.1'), 'record.json');
+  const record = join(nodeDirectory(folder, 'n1@127.0.0.1'), 'record.json');
   rmSync(record);
   mkdirSync(record);
   assertFailure(await machine.run(node), 'state', /cannot read the boot record \S+record.json \(EISDIR/);

@@ -39,7 +39,7 @@ function Need({ advice: { level, title, text, command } }: { readonly advice: Ad
   const health = level === 'broken' ? 'broken' : 'soon';
   return (
     <section class={`card need c12 ${health}`} role={level === 'broken' ? 'alert' : 'status'}>
-      <Pill health={health}>{level === 'broken' ? 'the store waits' : 'needs you'}</Pill>
+      <Pill health={health}>{level === 'broken' ? 'unavailable' : 'warning'}</Pill>
       <div>
         <p>
           <b>{shortAll(title)}</b>
@@ -76,11 +76,11 @@ function Notes({ notes }: { readonly notes: readonly Advice[] }): JSX.Element | 
   if (notes.length === 0) return null;
   return (
     <section class="card need c12" role="status">
-      <Pill health="none">goes on by itself</Pill>
+      <Pill health="none">in progress</Pill>
       <div>
         {notes.map(({ title, text }) => (
           <p key={title} class="soft">
-            {shortAll(text === '' ? title : `${title}; ${text}`)}
+            {shortAll(`${title} ${text}`)}
           </p>
         ))}
       </div>

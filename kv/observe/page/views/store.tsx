@@ -1,6 +1,6 @@
-/** Buckets with their members, the keys in one of them, and one key: its value, its life, and who holds what. */
+/** The buckets, the keys of one bucket, and one key with its value, its lifetime and its replicas. */
 import type { JSX } from 'preact';
-import type { KeyAnswer, KeysAnswer, MemberState, StoreStatus } from '../../answers.ts';
+import type { KeyAnswer, KeysAnswer, StoreStatus } from '../../answers.ts';
 import { bytes, count, duration } from '../format.ts';
 import { Card, Cut, Empty, Find, NodeLink, Table } from '../parts.tsx';
 import { usePolled } from '../poll.ts';
@@ -36,7 +36,7 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
     Math.max(0, ...figures(bucket).map((one) => one[of]));
   return (
     <Card title="Buckets" note={`${rows.length}`}>
-      {rows.length === 0 && <Empty>None is founded yet: more than half of the nodes have to run it.</Empty>}
+      {rows.length === 0 && <Empty>No bucket is running.</Empty>}
       {rows.length > 0 && (
         <Table
           rows={rows}
@@ -44,10 +44,10 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
           chosen={rows.length > 1 ? chosen : undefined}
           columns={[
             { title: 'Name', look: 'name', cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a> },
-            { title: 'Held by', cell: ({ members }) => <Members members={members} /> },
-            { title: 'Have to agree', look: 'right wide', cell: ({ quorum, seats }) => `${quorum} of ${seats}` },
+            { title: 'Runs on', cell: ({ nodes }) => <Nodes nodes={nodes} /> },
+            { title: 'Quorum', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
             { title: 'Keys', look: 'right', cell: ({ bucket }) => count(most(bucket, 'keys')) },
-            { title: 'To be forgotten', look: 'right wide', cell: ({ bucket }) => count(most(bucket, 'tombstones')) },
+            { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => count(most(bucket, 'tombstones')) },
           ]}
         />
       )}
@@ -55,25 +55,13 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
   );
 }
 
-const STATES: Readonly<Record<MemberState, readonly [look: string, text: string]>> = {
-  active: ['well', ''],
-  merging: ['soon', ' takes over'],
-  missing: ['broken', ' gone'],
-  restarted: ['soon', ' restarted'],
-};
-
-/** Of many members only those are named that do not vote. */
-function Members({ members }: { readonly members: StoreStatus['buckets'][number]['members'] }): JSX.Element {
-  const isLong = members.length > NAMED_MAX;
-  const voting = members.filter(({ state }) => state === 'active').length;
-  const named = isLong ? members.filter(({ state }) => state !== 'active') : members;
+function Nodes({ nodes }: { readonly nodes: readonly string[] }): JSX.Element {
+  if (nodes.length === 0 || nodes.length > NAMED_MAX) return <span>{nodes.length} nodes</span>;
   return (
     <span class="members">
-      {isLong && <span class="member">{voting} nodes</span>}
-      {named.map(({ name, state }) => (
-        <span key={name} class={`member ${STATES[state][0]}`}>
-          <NodeLink node={name} />
-          {STATES[state][1]}
+      {nodes.map((node) => (
+        <span key={node} class="member">
+          <NodeLink node={node} />
         </span>
       ))}
     </span>
