@@ -1,10 +1,13 @@
 /** Directed scripts: with the rule on they hold, with it off they break. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Control } from './controls/control.ts';
 import { findControl } from './controls/index.ts';
 import { loadCores } from './cores.ts';
 import { SCRIPTS } from './directed/index.ts';
 import { play } from './directed/script.ts';
+import { walk } from './directed/walk.ts';
+import { isSoak } from '../kit/soak.ts';
 
 describe('a directed script', () => {
   for (const script of SCRIPTS) {
@@ -22,4 +25,26 @@ describe('a directed script', () => {
   it('is about a rule that can be switched off', () => {
     for (const { control } of SCRIPTS) assert.ok(control === null || findControl(control) !== undefined, control ?? '');
   });
+});
+
+describe('a random script', () => {
+  async function firstViolation(seeds: number, control?: Control): Promise<string | null> {
+    const cores = await loadCores(control?.replacements);
+    for (let seed = 1; seed <= seeds; seed++) {
+      const violation = walk(seed, cores, control?.shell);
+      if (violation !== null) return `seed ${seed}: ${violation}`;
+    }
+    return null;
+  }
+
+  it('holds', async () => {
+    assert.equal(await firstViolation(isSoak ? 100_000 : 2000), null);
+  });
+
+  const rare = isSoak ? ['fast-during-transfer', 'votes-in-lost-epoch'] : [];
+  for (const name of ['votes-two-steps-behind', ...rare]) {
+    it(`breaks with the control ${name}`, async () => {
+      assert.notEqual(await firstViolation(100_000, findControl(name)), null);
+    });
+  }
 });

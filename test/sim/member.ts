@@ -132,7 +132,8 @@ export class SimulatedMember implements Progress {
     if (isSealed) this.#preCopied.delete(key);
     else this.#preCopied.set(key, versions);
     const states = isCurrent ? pages.map(({ floor }) => ({ floor, entries: [] })) : pages;
-    for (const changed of world.cores.merge(this.acceptor, config, states)) this.#onChanged(changed);
+    for (const changed of world.cores.merge(this.acceptor, config, states, isCurrent ? [] : [key]))
+      this.#onChanged(changed);
     if (isSealed && copied !== undefined) world.count(isCurrent ? 'pre-copies kept' : 'pre-copies replaced');
     if (this.acceptor.active) world.count('merges while voting');
     world.trace(this.#node.index, isSealed ? 'merges' : 'pre-copies', config.epoch, () => `${key} from ${versions}`);

@@ -117,7 +117,7 @@ describe('the tutorial cases', () => {
     cluster.drop(to(0, 1, 2));
     cluster.finish(2, createChange('k', add));
     const proposer = cluster.proposers[0] as Proposer;
-    const overtaken = new Overtaken({ table: { core: cluster.acceptors[0] } } as Needs<'table'>, proposer);
+    const overtaken = new Overtaken({ acceptor: { core: cluster.acceptors[0] } } as Needs<'acceptor'>, proposer);
     for (const place of [1, 2]) stepConnected(proposer, place, false, 0, []);
     overtaken.add(x);
     assert.equal(overtaken.take('k'), null);

@@ -149,6 +149,11 @@ export const EPOCH_CONTROLS: readonly Control[] = [
     replacements: one('transfer', 'maxBallot(acceptor.floor, state.floor)', 'acceptor.floor'),
   },
   {
+    name: 'unlisted-keys-skipped',
+    rule: 'a merge passes the floor on to own keys that all sources have purged',
+    replacements: one('transfer', 'of ownKeys)', 'of [])'),
+  },
+  {
     name: 'pre-copy-stale',
     rule: 'keys that have changed since the pre-copy are copied again',
     seeds: { scenario: 'transfers', most: 100 },

@@ -90,8 +90,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'retry-answers-unsealed',
     rule: 'a retry answers without writing only when nothing of its own can still win',
-    // one seed in some ten thousand: any change in the order of events moves the first
-    seeds: { scenario: 'one-configuration', most: 5000 },
     replacements: one('decide', 'const clear = isClear(offers, chosen);', 'const clear = true;'),
   },
   {

@@ -20,6 +20,16 @@ function look(stage: Stage, name: string, members: string, clock = 200): void {
   stage.round(name, members);
 }
 
+/** The key is erased at all members, and only these get the request to purge it. */
+function purge(stage: Stage, name: string, purging: string, clock: number): void {
+  const others = stage.newest.members.map(({ id }) => id).filter((id) => !purging.includes(id));
+  const all = purging + others.join('');
+  stage.proposer(name, clock);
+  stage.erase(name, purging.charAt(0), all);
+  stage.round(name, all);
+  stage.deliver(name, purging, 'forget');
+}
+
 function replace(stage: Stage, leaving: string, joining: string): void {
   stage.decide({ kind: 'replace', id: leaving, member: memberOf(joining) });
 }
@@ -98,10 +108,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       replace(stage, 'C', 'D');
       stage.adopt('ABD');
       stage.transfer('D', 'AB');
-      stage.proposer('Y');
-      stage.erase('Y', 'A', 'ABD');
-      stage.round('Y', 'ABD');
-      stage.deliver('Y', 'ABD', 'forget');
+      purge(stage, 'Y', 'ABD', 0);
       look(stage, 'U', 'ABD', 3);
       stage.learns('X');
       for (let i = 0; i < 2; i++) {
@@ -186,10 +193,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.round('X', 'AB');
       stage.decide({ kind: 'remove', id: 'C' });
       stage.copy('A', 'AB');
-      stage.proposer('Y');
-      stage.erase('Y', 'A', 'AB');
-      stage.round('Y', 'AB');
-      stage.deliver('Y', 'AB', 'forget');
+      purge(stage, 'Y', 'AB', 0);
       look(stage, 'U', 'AB', 20);
       stage.merge('A');
       look(stage, 'Z', 'AB');
@@ -233,16 +237,42 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.put('X', true);
       stage.deliverSilently('X', 'A', 'prepare');
       look(stage, 'V', 'A', 4);
-      stage.proposer('Y', 8);
-      stage.erase('Y', 'A', 'A');
-      stage.round('Y', 'A');
-      stage.deliver('Y', 'A', 'forget');
+      purge(stage, 'Y', 'A', 8);
       look(stage, 'U', 'A', 20);
       replace(stage, 'A', 'B');
       stage.transfer('B', 'A');
       stage.learns('X');
       stage.round('X', 'B');
       look(stage, 'Z', 'B');
+    },
+  },
+  {
+    control: 'unlisted-keys-skipped',
+    story:
+      'B and C purge X and a later value, and A keeps its tombstones; only A remains; the retry of X applies it again',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.put('X', true);
+      stage.deliverSilently('X', 'ABC', 'prepare');
+      look(stage, 'V', 'ABC', 4);
+      purge(stage, 'W', 'BC', 8);
+      stage.proposer('Y', 20);
+      stage.cut('Y', 'A');
+      stage.put('Y', true);
+      stage.round('Y', 'BC');
+      purge(stage, 'U', 'BC', 30);
+      stage.decide({ kind: 'remove', id: 'C' });
+      stage.transfer('A', 'BC');
+      stage.decide({ kind: 'remove', id: 'B' });
+      stage.adopt('A');
+      look(stage, 'T', 'A', 40);
+      stage.learns('X');
+      for (let i = 0; i < 2; i++) {
+        stage.round('X', 'A');
+        stage.retry('X');
+      }
+      look(stage, 'Z', 'A');
     },
   },
   {

@@ -196,6 +196,25 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     },
   },
   {
+    control: 'retry-answers-unsealed',
+    story:
+      'A alone accepts W, and then the extension of it by X; the retry of X finds nothing at B and C; A revives both',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('W');
+      stage.proposer('X', 10);
+      stage.change('W');
+      stage.deliver('W', 'AB', 'prepare');
+      stage.deliver('W', 'A', 'accept');
+      stage.extend('X');
+      stage.deliver('X', 'AB', 'prepare');
+      stage.deliver('X', 'A', 'accept');
+      stage.retry('X');
+      stage.round('X', 'BC');
+      look(stage, 'Z', 'AB');
+    },
+  },
+  {
     control: null,
     story:
       'X was applied, read, erased and forgotten; copies of its Prepare are refused by the only member; its retry must not put again',

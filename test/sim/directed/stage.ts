@@ -43,6 +43,7 @@ export function memberOf(name: string): Member {
 }
 
 export class Stage {
+  newest: ClusterConfig;
   readonly #cores: Cores;
   readonly #off: readonly ShellRule[];
   readonly #invariants = new Invariants();
@@ -55,7 +56,6 @@ export class Stage {
   readonly #actors = new Map<string, Actor>();
   readonly #open = new Map<Operation, HistoryOperation | null>();
   readonly #erases = new Map<number, true>();
-  #newest: ClusterConfig;
   #ids = 0;
   #nowMs = 0;
 
@@ -63,8 +63,8 @@ export class Stage {
   constructor(cores: Cores, members: string, off: readonly ShellRule[] = []) {
     this.#cores = cores;
     this.#off = off;
-    this.#newest = firstConfig('c', members.length, [...members].map(memberOf), 'memory');
-    this.#invariants.onConfig(this.#newest);
+    this.newest = firstConfig('c', members.length, [...members].map(memberOf), 'memory');
+    this.#invariants.onConfig(this.newest);
     for (const name of members) this.#syncedEpochs.set(name, 1);
     this.adopt(members);
   }
@@ -96,6 +96,13 @@ export class Stage {
     return this.#start(name, this.#cores.createChange(KEY, appending(id), { tag: id }), 'change', id);
   }
 
+  /** A change that does nothing if the key does not exist. */
+  extend(name: string): Operation {
+    const id = ++this.#ids;
+    const change: Change = (cell, b) => (cell?.live ? appending(id)(cell, b) : { draft: null, result: null });
+    return this.#start(name, this.#cores.createChange(KEY, change, { tag: id }), 'extend', id);
+  }
+
   /** A change that gives the key another lifetime. */
   touch(name: string): Operation {
     const id = ++this.#ids;
@@ -110,7 +117,7 @@ export class Stage {
   /** Erases what this member holds; the members observe the end of its owner first. */
   erase(name: string, holder: string, observers: string): Operation | null {
     const cell = this.cellAt(holder);
-    if (cell === null || !cell.live) return null;
+    if (cell === null || !cell.live || cell.bind === null) return null;
     const life = this.observe(holder, observers);
     const creator = (cell.value as number[])[0] as number;
     if (!this.#erases.has(creator)) this.#history.call(KEY, -1, 'erase', creator);
@@ -189,25 +196,27 @@ export class Stage {
 
   /** Decides the next configuration; nobody knows it yet. */
   decide(step: Step): void {
-    this.#newest = this.#cores.nextConfig(this.#newest, step);
-    this.#invariants.onConfig(this.#newest);
+    this.newest = this.#cores.nextConfig(this.newest, step);
+    this.#invariants.onConfig(this.newest);
+    this.#copies.clear();
   }
 
   /** These members adopt the newest configuration. */
   adopt(members: string): void {
-    for (const name of members) this.#cores.adopt(this.#at(name), this.#newest, this.#syncedEpochs.get(name) ?? 0);
+    for (const name of members) this.#cores.adopt(this.#at(name), this.newest, this.#syncedEpochs.get(name) ?? 0);
   }
 
   /** The member loses its table and keeps its id. */
   lose(name: string): void {
     this.#acceptors.delete(name);
+    this.#copies.delete(name);
     this.#syncedEpochs.delete(name);
-    if (!this.#off.includes('lost-epoch')) this.#lostEpochs.set(name, this.#newest.epoch);
+    if (!this.#off.includes('lost-epoch')) this.#lostEpochs.set(name, this.newest.epoch);
     this.adopt(name);
   }
 
   /** The proposer learns the configuration of that epoch (the newest). */
-  learns(name: string, e: number = this.#newest.epoch): void {
+  learns(name: string, e: number = this.newest.epoch): void {
     const config = this.#invariants.configAt(e);
     const all = (1 << config.members.length) - 1;
     this.#propose(name, (proposer, out) => this.#cores.stepConfig(proposer, config, all, this.#nowMs, out));
@@ -216,13 +225,13 @@ export class Stage {
   /** The member reads the key from as many of these candidates as it needs, in this order, if it needs a transfer. */
   copy(name: string, candidates: string): void {
     this.adopt(this.#off.includes('seal') ? name : name + candidates);
-    if (this.#at(name).isComplete || this.#lostEpochs.get(name) === this.#newest.epoch) return;
+    if (this.#at(name).isComplete || this.#lostEpochs.get(name) === this.newest.epoch) return;
     const states = [...candidates].map((id) => {
       const { floor, keys } = this.#at(id);
       const entries = Array.from(keys, ([key, entry]) => [key, { ...entry }] as const);
       return { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0, floor, entries };
     });
-    this.#copies.set(name, this.#cores.selectSources(this.#newest, states));
+    this.#copies.set(name, this.#cores.selectSources(this.newest, states));
   }
 
   /** The member merges what it has read, which completes its state transfer. */
@@ -230,8 +239,8 @@ export class Stage {
     const states = this.#copies.get(name) ?? null;
     if (states === null) return;
     this.#copies.delete(name);
-    this.#cores.merge(this.#at(name), this.#newest, states);
-    this.#syncedEpochs.set(name, this.#newest.epoch);
+    this.#cores.merge(this.#at(name), this.newest, states, [KEY]);
+    this.#syncedEpochs.set(name, this.newest.epoch);
     this.adopt(name);
   }
 

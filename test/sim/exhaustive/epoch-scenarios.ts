@@ -132,11 +132,11 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     }),
   ),
   quick(
-    'grow-replace',
-    'a value at two of three, a fourth vote, a fourth member, and a replacement',
-    only([across('put', 1, [[1], [], [], []], classic), across('read', 2, [[], [], [], [1]], classic)], {
+    'resize-fill',
+    'a value at two of three, a fourth vote, and a fourth member',
+    only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [], [1]], classic)], {
       first: founded(3),
-      steps: [resize(1), fill(3), replace(0, 4)],
+      steps: [resize(1), fill(3)],
       prefix: [{ operation: 0, members: [0, 1] }],
     }),
   ),

@@ -131,7 +131,8 @@ export class Members {
     const own = { id: memberName(member), syncedEpoch: this.at(state).syncedEpoch };
     return [config, config.prev as Config].some(({ members, syncEpoch }) => {
       const others = members.filter(({ id }) => id !== own.id).map(({ id }) => ({ id, syncedEpoch: syncEpoch }));
-      return this.#cores.selectSources(config, [own, ...others])?.includes(own) === true;
+      const selects = (count: number) => this.#cores.selectSources(config, [own, ...others.slice(0, count)]);
+      return [...others.keys(), others.length].some((count) => selects(count)?.includes(own));
     });
   }
 
@@ -150,7 +151,7 @@ export class Members {
     );
     if (sources === null) return null;
     const acceptor = { ...this.#copy(state, member), syncedEpoch: config.epoch };
-    this.#cores.merge(acceptor, config, sources);
+    this.#cores.merge(acceptor, config, sources, [KEY]);
     this.#cores.withdrawObservations(acceptor);
     return this.adopt(this.#keep(acceptor), member, config);
   }
