@@ -24,6 +24,9 @@ const numbered: NodeTimer[] = [];
 /** Node makes 1 of anything longer. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
+/** A node may have an `env` of its own that only replaces the disk. */
+const hasRealTime = (env: Env): boolean => env.setTimer === realEnv.setTimer;
+
 /** Stands for what `setTimeout` returns. */
 class NodeTimer {
   readonly #env: Env;
@@ -75,17 +78,17 @@ function replaceTimers(replace: Replace): void {
   const replacements: Record<string, unknown> = {
     setTimeout: (run: Callback, delayMs?: number, ...args: unknown[]) => {
       const env = presentEnv();
-      return env === realEnv ? setTimeout(run, delayMs, ...args) : new NodeTimer(env, () => run(...args), delayMs);
+      return hasRealTime(env) ? setTimeout(run, delayMs, ...args) : new NodeTimer(env, () => run(...args), delayMs);
     },
     setInterval: (run: Callback, delayMs?: number, ...args: unknown[]) => {
       const env = presentEnv();
-      if (env === realEnv) return setInterval(run, delayMs, ...args);
+      if (hasRealTime(env)) return setInterval(run, delayMs, ...args);
       const timer: NodeTimer = new NodeTimer(env, () => (timer.refresh(), run(...args)), delayMs);
       return timer;
     },
     setImmediate: (run: Callback, ...args: unknown[]) => {
       const env = presentEnv();
-      return env === realEnv ? setImmediate(run, ...args) : new NodeTimer(env, () => run(...args), 0);
+      return hasRealTime(env) ? setImmediate(run, ...args) : new NodeTimer(env, () => run(...args), 0);
     },
   };
   for (const name of ['clearTimeout', 'clearInterval', 'clearImmediate'] as const) {
@@ -109,7 +112,7 @@ function replacePromisedTimers(replace: Replace): void {
     const real = Reflect.get(object, name) as Callback;
     replace(object, name, (...args: never[]) => {
       const env = presentEnv();
-      return env === realEnv ? real.apply(object, args) : simulated(env, ...args);
+      return hasRealTime(env) ? real.apply(object, args) : simulated(env, ...args);
     });
   };
   onNodes(promises, 'setTimeout', sleepIn);
@@ -146,7 +149,7 @@ function replaceClock(replace: Replace): void {
   const { timeout } = AbortSignal;
   const now = (): number => {
     const env = presentEnv();
-    if (env !== realEnv) return env.systemTime();
+    if (!hasRealTime(env)) return env.systemTime();
     // who has put a stub there gives this function back
     return Date.now === now ? realNow() : Date.now();
   };
@@ -160,7 +163,7 @@ function replaceClock(replace: Replace): void {
   replace(Date.prototype, 'constructor', clock);
   replace(AbortSignal, 'timeout', (delayMs: number) => {
     const env = presentEnv();
-    if (env === realEnv) return timeout.call(AbortSignal, delayMs);
+    if (hasRealTime(env)) return timeout.call(AbortSignal, delayMs);
     const controller = new AbortController();
     const error = new DOMException('The operation was aborted due to timeout', 'TimeoutError');
     void new NodeTimer(env, () => controller.abort(error), delayMs);
@@ -172,7 +175,7 @@ function replaceEmit(replace: Replace, onRejection: OnRejection): void {
   const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
   replace(process, 'emit', (...args: unknown[]) => {
     const env = presentEnv();
-    if (args[0] !== 'unhandledRejection' || env === realEnv) return emit(...args);
+    if (args[0] !== 'unhandledRejection' || hasRealTime(env)) return emit(...args);
     onRejection(env, args[1]);
     return true;
   });
