@@ -6,6 +6,7 @@ import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { STORE_LOG_CODES, type StoreLogCode } from '../server/cast.ts';
 import {
+  exactly,
   isCount,
   isFlag,
   isText,
@@ -48,12 +49,16 @@ export const isClusterCall: Shape = union({
   request: {
     timeoutMs: isWait,
     token: optional(isId),
-    request: union({
-      ...SHARED_REQUESTS,
-      destroyBucket: { bucket: isName },
-      force: { cluster: isId, members: listOf(isName, VOTERS_MAX) },
-      leave: {},
-    }),
+    // A shared request becomes part of this node's status as it came.
+    request: union(
+      {
+        ...SHARED_REQUESTS,
+        destroyBucket: { bucket: isName },
+        force: { cluster: isId, members: listOf(isName, VOTERS_MAX) },
+        leave: {},
+      },
+      exactly,
+    ),
   },
   transfer: { expected: object({ id: isId, epoch: isCount, syncedEpoch: isCount }), query: isTransferQuery },
 });

@@ -97,14 +97,15 @@ const oneOf =
 const isStorage = oneOf('memory', 'disk');
 const isBallot = exactly({ epoch: isCount, round: isCount, proposer: isCount });
 
-const hasConfigFields = object({
+const CONFIG_FIELDS = {
   cluster: isId,
   epoch: isCount,
   size: isSize,
   members: listOf(isMember, VOTERS_MAX),
   syncEpoch: isCount,
   resetEpoch: isCount,
-});
+};
+const hasConfigFields = object(CONFIG_FIELDS);
 
 function isSound(value: unknown): boolean {
   if (!hasConfigFields(value)) return false;
@@ -114,7 +115,13 @@ function isSound(value: unknown): boolean {
 
 export const isConfig: Shape = (value) => isSound(value) && orNull(isSound)((value as Config).prev);
 
-const hasClusterFields = object({ storage: isStorage, destroyed: listOf(exactly({ bucket: isText, epoch: isCount })) });
+/** It is saved as JSON and sent on as it came, so an unknown field could make either of them fail. */
+const hasClusterFields = exactly({
+  ...CONFIG_FIELDS,
+  prev: orNull(exactly({ ...CONFIG_FIELDS, prev: oneOf(null) })),
+  storage: isStorage,
+  destroyed: listOf(exactly({ bucket: isText, epoch: isCount })),
+});
 const isClusterConfig: Shape = (value) => isConfig(value) && hasClusterFields(value);
 
 export const SHARED_REQUESTS: Readonly<Record<SharedRequest['kind'], Readonly<Record<string, Shape>>>> = {

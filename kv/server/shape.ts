@@ -25,9 +25,12 @@ export function exactly(fields: Readonly<Record<string, Shape>>): Shape {
 }
 
 /** One of these kinds, each with its other fields. */
-export function union(kinds: Readonly<Record<string, Readonly<Record<string, Shape>>>>): Shape {
+export function union(
+  kinds: Readonly<Record<string, Readonly<Record<string, Shape>>>>,
+  shapeOf: typeof object = object,
+): Shape {
   const shapes = new Map<unknown, Shape>();
-  for (const [kind, fields] of Object.entries(kinds)) shapes.set(kind, object(fields));
+  for (const [kind, fields] of Object.entries(kinds)) shapes.set(kind, shapeOf({ ...fields, kind: isText }));
   return (value) => isObject(value) && shapes.get(value['kind'])?.(value) === true;
 }
 

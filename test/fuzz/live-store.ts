@@ -3,32 +3,30 @@
  * changed a little. None may end a process; the store goes on working, which is looked at now and then.
  */
 import assert from 'node:assert/strict';
-import { beatTerm, beatenTerm, movedTerm } from '../../kv/bucket/beats.ts';
+import { beatenTerm, beatTerm } from '../../kv/bucket/beats.ts';
+import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
-import { fieldsOf } from '../../kv/storage/fields.ts';
-import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
-import { nextConfig } from '../../kv/membership/config.ts';
-import { PROTOCOL_VERSION, systemTerm, type SystemMessage } from '../../kv/cluster/messages/system-messages.ts';
-import { createMemoryStorage, PaxosKV, startQuorate, type Quorate } from '../../kv/index.ts';
+import { PaxosKV, type Quorate } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
 import { noticeTerm } from '../../kv/locks/messages.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
-import type { Ballot, Cell, Config, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
+import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
+import { fieldsOf } from '../../kv/storage/fields.ts';
+import type { ClusterConfig } from '../../kv/storage/hard-state.ts';
+import type { Random } from '../../kv/testing/random.ts';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { encodeTerm } from '../../runtime/codec/terms.ts';
-import { realEnv } from '../../runtime/env.ts';
 import { WireError } from '../../runtime/errors.ts';
-import { LocalNode } from '../../runtime/index.ts';
 import { dispatchForeign } from '../../runtime/process/dispatch.ts';
 import { isAtom, nameAtom } from '../../runtime/term/atom.ts';
 import { isPid, Pid } from '../../runtime/term/pid.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
-import { MemoryNetwork } from '../kit/memory-network.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import { InsideCluster } from '../kv/kit/cluster-inside.ts';
 import { PEER } from './corpus.ts';
+import { membershipTerms } from './membership-terms.ts';
 import { mutate } from './mutate.ts';
 import type { Target } from './targets.ts';
 
@@ -47,27 +45,12 @@ export interface LiveStore {
 }
 
 export async function startLiveStore(): Promise<LiveStore> {
-  const recordStorage = createMemoryStorage();
-  const network = new MemoryNetwork({ env: realEnv });
-  const quorate = await startQuorate({
-    name: 'fuzzed@127.0.0.1',
-    cookie: 'fuzz',
-    threads: 0,
-    clusterSize: 1,
-    transport: network.transport(),
-    recordStorage,
-    logger: () => undefined,
-  });
+  const cluster = new InsideCluster();
+  const quorate = await cluster.start(1, { clusterSize: 1, join: () => [] });
   const { node } = quorate;
   await node.run(() => PaxosKV.waitForBucket(BUCKET));
   // some of what it says is sent on only to nodes that are connected
-  const there = await LocalNode.start({
-    name: PEER,
-    cookie: 'fuzz',
-    threads: 0,
-    transport: network.transport(),
-    logger: false,
-  });
+  const there = await cluster.stranger(PEER);
   assert.ok(await there.connect(node.name));
   const servers = [...node.scheduler.processes()].flatMap((process) => {
     const name = process.info().registeredName;
@@ -101,7 +84,7 @@ export async function startLiveStore(): Promise<LiveStore> {
       const key = `check ${(puts += 1)}`;
       assert.deepEqual(await node.run(() => PaxosKV.put(key, puts, { timeoutMs: 20_000 })), { ok: true, value: puts });
       for (const { name, process } of servers) assert.ok(process.alive, `${name.name} has ended`);
-      assert.ok(JSON.stringify(await recordStorage.load()), 'its record can be saved');
+      assert.deepEqual(cluster.logged.all('disk_failed', { peer: node.name }), []);
     },
     async sendAllSpoilt() {
       for (const term of terms) {
@@ -161,7 +144,7 @@ type Field = readonly [name: string, value: unknown];
 function fieldsToAdd(terms: readonly unknown[]): Field[] {
   const kindsIn = (term: unknown): unknown[] =>
     isAtom(term) ? [term.name] : partsOf(term).flatMap(([name, part]) => (name === 'kind' ? [part] : kindsIn(part)));
-  const names = ['more', 'toString', 'toJSON', 'fresh', 'forced', 'bucket'];
+  const names = ['more', 'toString', 'toJSON', 'token', 'epoch'];
   return [
     ...[...new Set(terms.flatMap(kindsIn))].map((kind): Field => ['kind', kind]),
     ...names.flatMap((name) => [10n ** 30n, { toString: 1 }].map((value): Field => [name, value])),
@@ -254,17 +237,14 @@ function samplesFor({ node }: Quorate): unknown[] {
     ),
   ];
   const calls = [
-    { kind: 'status' },
     { kind: 'keys', selector: { kind: 'prefix', prefix: key.value }, from: 0 },
     { kind: 'watch', pid: peer, id: 1, selector: { kind: 'key', key: key.value }, entriesMax: 10 },
-    { kind: 'request', timeoutMs: 10, request: { kind: 'resize', clusterSize: 1 } },
   ];
   return [
     ...batches,
-    ...systemMessages(config, b).map((message) => systemTerm(peer, message)),
-    tuple(PROTOCOL_VERSION, a('snapshotAsk'), peer, { config, page: 0, ticket: 't' }),
+    // A well-formed configuration of this cluster would be believed, and could stop the store.
+    ...membershipTerms(peer, { ...(config as ClusterConfig), cluster: 'another' }),
     beatTerm({ from: peer, seal, ticket: 1, epoch: b.epoch, number: 1, known: 0 }),
-    movedTerm({ proof: seal, config }),
     beatenTerm({ ticket: 1, place: 0, epoch: b.epoch, number: 1, count: 1, lives: [b] }),
     noticeTerm('granted', key.value, {
       life: b,
@@ -280,48 +260,6 @@ function samplesFor({ node }: Quorate): unknown[] {
     tuple(a('$taken'), peer, 1, 5),
     learnedTerm(1, [{ kind: 'cell', key: key.value, cell }]),
     ...calls.map((request) => tuple(a('$gen_call'), tuple(peer, 1), request)),
-    tuple(a('$gen_cast'), { kind: 'withdraw', token: 'x' }),
     tuple(a('EXIT'), peer, a('gone')),
-  ];
-}
-
-function systemMessages(config: Config, b: Ballot): SystemMessage[] {
-  // of a bucket that does not run here: who says in good form that something else was decided is believed
-  const base = { ...config, bucket: 'other' };
-  const next = nextConfig(base, { kind: 'fresh', members: config.members });
-  const counts = { boot: 1, merged: 100, epoch: config.epoch, complete: 1 };
-  const said = { ...counts, running: true, active: false, leaving: false, configs: [base] };
-  const hello = {
-    name: PEER,
-    id: 'an id',
-    founders: [PEER],
-    clusterSize: 1,
-    active: false,
-    cluster: null,
-    epoch: 0,
-    configs: [],
-    buckets: {},
-    stopping: false,
-    resizing: null,
-    question: 0,
-    answers: 0,
-    knows: [PEER],
-  };
-  return [
-    { kind: 'hello', hello, ask: true },
-    { kind: 'hello', hello: { ...hello, cluster: config.cluster, epoch: 1, buckets: { other: said } }, ask: true },
-    { kind: 'vote', chain: BUCKET, epoch: config.epoch, ballot: b, base: null, config: null, ticket: 't' },
-    { kind: 'vote', chain: 'other', epoch: config.epoch, ballot: b, base, config: next, ticket: 't' },
-    {
-      kind: 'voted',
-      chain: BUCKET,
-      epoch: config.epoch,
-      ballot: b,
-      id: 'an id',
-      reply: { kind: 'accepted' },
-      ticket: 't',
-    },
-    { kind: 'snapshotAsk', config, ticket: 't' },
-    { kind: 'snapshotGiven', epoch: config.epoch, id: 'an id', buckets: {}, ticket: 't' },
   ];
 }

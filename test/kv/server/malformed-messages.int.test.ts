@@ -4,11 +4,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
+import { localBucket } from '../../../kv/bucket/local.ts';
 import { PaxosKV, Paxtor, startQuorate, type Quorate } from '../../../kv/index.ts';
+import { PROTOCOL_VERSION } from '../../../kv/membership/messages.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
 import { REFUSED } from '../../../kv/server/store-server.ts';
 import { NAMES_SERVER } from '../../../kv/singletons/messages.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { isPid, LocalNode, type Atom, type Self } from '../../../runtime/index.ts';
 import type { ProcessState } from '../../../runtime/process/process-state.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
@@ -16,6 +18,8 @@ import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer, Supervisor, type SupervisorInit } from '../../../supervisors/index.ts';
 import { Tally } from '../../fixtures/tally.ts';
+import { allSpoilt } from '../../fuzz/live-store.ts';
+import { membershipTerms } from '../../fuzz/membership-terms.ts';
 import { freePort } from '../../kit/ports.ts';
 import { readRepositoryTexts } from '../../tooling/repository.ts';
 import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
@@ -46,7 +50,18 @@ async function startAlone(cluster: InsideCluster): Promise<Quorate> {
 /** Messages that no correct process sends. */
 function wrongTerms(self: Self, to: ProcessState): unknown[] {
   const from = tuple(self.pid, self.makeRef());
-  const requests = [null, 5, 'text', [], {}, { kind: 'status ' }, { kind: 'keys' }, { kind: 'request' }, tuple(1, 2)];
+  const requests = [
+    null,
+    5,
+    'text',
+    [],
+    {},
+    { kind: 'status ' },
+    { kind: 'keys' },
+    { kind: 'request' },
+    { kind: 'transfer' },
+    tuple(1, 2),
+  ];
   return [
     ...requests,
     ...requests.map((request) => tuple(a('$gen_call'), from, request)),
@@ -62,7 +77,7 @@ function wrongTerms(self: Self, to: ProcessState): unknown[] {
     tuple(a('$outcomes'), [1, 'ok', 1, 5]),
     tuple(a('$learned'), 1, 5),
     tuple(a('$taken'), self.pid, 1, -1),
-    ...['request', 'reply', 'snapshotAsk', 'snapshot', 'hello', 'vote'].flatMap((kind) => [
+    ...['request', 'reply', 'membership'].flatMap((kind) => [
       tuple(PROTOCOL_VERSION, a(kind)),
       tuple(PROTOCOL_VERSION, a(kind), self.pid, 1, 1, 1, [1, 2]),
       tuple(PROTOCOL_VERSION, a(kind), self.pid, { config: {} }),
@@ -108,6 +123,29 @@ test('malformed messages from another node end no registered process of the stor
     }
   });
 });
+
+test('no wrong field of a membership or transfer message ends a process or fails the disk', (t) =>
+  withInside(async (cluster) => {
+    const quorate = await startAlone(cluster);
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    const all = [...storeProcesses(quorate)].filter(([, { named }]) => named);
+    const service = tuple(CLUSTER, quorate.node.nodeAtom);
+    const config = localBucket(quorate.node.scheduler, 'PaxosKV')?.acceptor?.core.config as ClusterConfig;
+    await peer.run(async (self) => {
+      for (const term of membershipTerms(self.pid, config)) {
+        // JSON cannot represent a bigint, so this field must not reach the hard state.
+        for (const one of [...allSpoilt(term, [['more', 10n ** 30n]]), term]) self.send(service, one);
+        await GenServer.call(service, { kind: 'status' }, { self, timeoutMs: 30_000 });
+      }
+    });
+    assert.deepEqual(
+      all.filter(([, { alive }]) => !alive).map(([name]) => name),
+      [],
+      cluster.logged.describe(),
+    );
+    assert.deepEqual(cluster.logged.all('disk_failed', { peer: quorate.node.name }), []);
+  }));
 
 /** Every atom that the store's sources name, so that a new kind of message is covered without a change here. */
 function messageTags(): Atom[] {
