@@ -129,7 +129,7 @@ export class Upkeep implements LocalUpkeep {
     this.#want({ kind: 'collect', key, acceptedAt: entry.acceptedAt }, this.#shared.env.random() * LITTER_MS);
   }
 
-  /** What others accepted while this member merged is at all of them only when somebody sees to it. */
+  /** Fetches a value that other members accepted while this member was away. */
   fetchLater(key: Key, acceptedAt: Ballot): void {
     this.#want({ kind: 'fetch', key, acceptedAt }, this.#shared.env.random() * LITTER_MS);
   }

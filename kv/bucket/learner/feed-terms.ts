@@ -26,7 +26,7 @@ import { assertHeld } from '../../storage/storable.ts';
 
 const LEARNED: Atom = nameAtom('$learned');
 const TAKEN: Atom = nameAtom('$taken');
-const REASONS: readonly GapReason[] = ['restarted', 'merged', 'overflow', 'missed', 'forgotten'];
+const REASONS: readonly GapReason[] = ['restarted', 'overflow', 'missed', 'forgotten'];
 const CELL = 0;
 const FORGOTTEN = 1;
 const GAP = 2;

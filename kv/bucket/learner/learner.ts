@@ -19,10 +19,8 @@ import { Lanes, type Drained } from './lanes.ts';
 
 /** Why a watcher may have missed something. */
 export type GapReason =
-  /** The node's acceptor or learner was restarted, or another node's learner feeds now. */
+  /** The node's acceptor or learner has restarted or finished a state transfer, or another node's learner feeds now. */
   | 'restarted'
-  /** The acceptor took over the state of others. */
-  | 'merged'
   /** More happened than the watcher took. */
   | 'overflow'
   /** A change was made that this node never heard of. */

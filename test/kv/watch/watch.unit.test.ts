@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bucket, Cluster, PaxosKV, Register, startQuorate, type Quorate, type WatchEvent } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
+import { Bucket, Cluster, PaxosKV, Register, startQuorate, type Quorate, type WatchEvent } from '../../../kv/index.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { atom } from '../../../runtime/term/atom.ts';
+import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { float } from '../../../runtime/term/opaque.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
@@ -105,7 +105,7 @@ test('also of changes that many make at once on all nodes nothing is missing', a
   });
 });
 
-test('a step of the membership after which all members merge is a gap', async () => {
+test('a membership change that requires a state transfer of all members is a gap', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await Register.set('key', 1);
@@ -113,10 +113,10 @@ test('a step of the membership after which all members merge is a gap', async ()
     assert.deepEqual(await told(watching), ['key', 1]);
     await c.stop();
     await a.node.run(() => Cluster.resizeCluster(2));
-    assert.equal(await told(watching), 'gap: merged');
+    assert.equal(await told(watching), 'gap: restarted');
     await b.node.run(() => Register.set('key', 2));
     let event = await told(watching);
-    while (event === 'gap: merged') event = await told(watching);
+    while (event === 'gap: restarted') event = await told(watching);
     assert.deepEqual(event, ['key', 2]);
     await watching.return?.();
   });
