@@ -71,12 +71,15 @@ export class InsideCluster {
       threads: 0,
       transport: this.#plugOf(this.name(number)).transport(),
       dataDir: `/n${number}`,
-      env: { ...realEnv, folder: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), place: path }) },
       logger: (level, text, fields) => {
         this.log.push(`${number}: ${text}`);
         this.logged.logger(level, text, fields);
       },
       ...options,
+      env: {
+        folder: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), place: path }),
+        ...(options.env ?? realEnv),
+      },
     });
     const earlier = this.#started;
     this.#started = starting.then(
