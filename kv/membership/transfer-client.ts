@@ -201,7 +201,7 @@ function firstKeys(keys: readonly Key[], start: number): Key[] {
 }
 
 /** The entries below the position `end`. Throws `bad_frame`. */
-function readPage(bytes: Uint8Array, end: number, clock: number): SourceState & { entries: KeyedEntry[] } {
+export function readPage(bytes: Uint8Array, end: number, clock: number): SourceState & { entries: KeyedEntry[] } {
   const reader = new FieldReader(bytes, roundMaxOf(clock));
   const floor = readBallot(reader);
   const entries: KeyedEntry[] = [];

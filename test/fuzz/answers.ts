@@ -1,19 +1,19 @@
 /**
- * What a faulty member may answer: lists of keys, feeds of watches, pages of snapshots. Each is refused as `bad_frame`,
+ * What a faulty member may answer: lists of keys, feeds of watches, pages of a state transfer. Each is refused as `bad_frame`,
  * or all keys in it that have a value are found again under the term that is listed for them.
  */
 import assert from 'node:assert/strict';
-import { pageTerm, readSnapshot } from '../../kv/bucket/acceptor/snapshots.ts';
 import { learnedTerm, readLearned } from '../../kv/bucket/learner/feed-terms.ts';
 import type { Fed } from '../../kv/bucket/learner/learner.ts';
 import { readPart, writePart } from '../../kv/bucket/listing.ts';
-import { assertEntry } from '../../kv/storage/storable.ts';
 import { unlessUnreadable } from '../../kv/errors.ts';
 import { decodeKey } from '../../kv/key.ts';
+import { readPage } from '../../kv/membership/transfer-client.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import type { Cell, Key, KeyedEntry } from '../../kv/paxos/messages.ts';
+import { writeEntry } from '../../kv/storage/entry-fields.ts';
+import { fieldsOf, writeBallot, writeCount } from '../../kv/storage/fields.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
-import { tuple } from '../../runtime/index.ts';
 import { CHOSEN } from '../kv/kit/chosen.ts';
 import { mutate } from './mutate.ts';
 import type { Target } from './targets.ts';
@@ -75,26 +75,17 @@ export function createFeeds(): Target {
   );
 }
 
-/** `judge`: the acceptor's, or another for a control. */
-export function createPages(judge: (one: KeyedEntry) => void = assertEntry): Target {
-  const me = { name: 'n1@h', id: 'r1', boot: 1 };
-  const pageOf = (entries: readonly KeyedEntry[]): unknown[] =>
-    pageTerm(
-      { me },
-      { id: 1, state: { epoch: 1, floor: ZERO, clock: 2, entries }, starts: [0, 0] },
-      { page: 1, ticket: 't' },
-    ) as unknown[];
-  const head = pageOf([['', CHOSEN]]).slice(0, 3);
-  return answers(
-    'pages of snapshots',
-    (entries) => pageOf(entries)[3],
-    (bytes) => {
-      const taken: KeyedEntry[] = [];
-      readSnapshot(tuple(...head, bytes), 0, (one) => {
-        judge(one);
-        taken.push(one);
-      });
-      return taken;
-    },
-  );
+type ReadPage = (bytes: Uint8Array) => readonly KeyedEntry[];
+
+/** A negative control passes another `read`. */
+export function createPages(read: ReadPage = (bytes) => readPage(bytes, Infinity, 0).entries): Target {
+  const write = (entries: readonly KeyedEntry[]): Uint8Array =>
+    fieldsOf((writer) => {
+      writeBallot(writer, ZERO);
+      for (const [position, [key, entry]] of entries.entries()) {
+        writeCount(writer, position);
+        writeEntry(writer, key, entry);
+      }
+    });
+  return answers('pages of a state transfer', write, read);
 }

@@ -6,13 +6,15 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { StoreServer } from '../../kv/server/store-server.ts';
+import { readEntry } from '../../kv/storage/entry-fields.ts';
+import { FieldReader, readBallot, readCount, roundMaxOf } from '../../kv/storage/fields.ts';
+import { times } from '../kit/soak.ts';
 import { createPages } from './answers.ts';
 import { makeCorpus } from './corpus.ts';
 import { fuzz, type FuzzReport } from './fuzz.ts';
 import { startLiveStore } from './live-store.ts';
 import { createTargets, type Target } from './targets.ts';
-import { times } from '../kit/soak.ts';
-import { StoreServer } from '../../kv/server/store-server.ts';
 
 const RUNS = 30_000;
 
@@ -68,9 +70,14 @@ test('control: a store that does not check the shape of calls is ended by them',
   }
 });
 
-test('control: a member that does not judge the entries of a snapshot takes a key that is none', async () => {
-  const { failure } = await run([createPages(() => undefined)], 2_000, 5);
-  assert.equal(failure?.target, 'pages of snapshots');
+test('control: a member that does not validate the entries of a page takes an invalid key', async () => {
+  const unchecked = createPages((bytes) => {
+    const reader = new FieldReader(bytes, roundMaxOf(0));
+    readBallot(reader);
+    readCount(reader);
+    return [readEntry(reader)];
+  });
+  assert.equal((await run([unchecked], 2_000, 5)).failure?.target, unchecked.name);
 });
 
 test('the same seed gives the same run', async () => {

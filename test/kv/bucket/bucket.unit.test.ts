@@ -1,30 +1,22 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  Bucket,
-  Cluster,
-  createMemoryStorage,
-  PauseUntil,
-  PaxosKV,
-  type ClusterStatus,
-  type Quorate,
-} from '../../../kv/index.ts';
-import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
-import { decodeValue } from '../../../kv/key.ts';
-import { termToText } from '../../../runtime/codec/terms.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
+import { Bucket, Cluster, PauseUntil, PaxosKV, type Quorate } from '../../../kv/index.ts';
+import { decodeValue } from '../../../kv/key.ts';
+import { PROTOCOL_VERSION } from '../../../kv/membership/messages.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
-import { createPut } from '../../../kv/paxos/operation.ts';
 import type { Ballot, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import { createPut } from '../../../kv/paxos/operation.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
+import { termToText } from '../../../runtime/codec/terms.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
+import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { eventually, settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 import { assertAnswer } from '../../kit/answers.ts';
+import { eventually, settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
 const TRAPPING = { trapExit: true };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
@@ -73,28 +65,22 @@ test('an acceptor process that is killed goes on with its table: it forgot nothi
   });
 });
 
-test('an acceptor whose step threw does not go on with its table: it comes back as a new boot, without a vote', async () => {
+test('an acceptor whose step threw stops voting, and recovers its table from disk', async () => {
   await withInside(async (cluster) => {
-    const [a, b] = await startedThree(cluster);
+    const [a] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
-    const shared = localBucket(a.node.scheduler, 'PaxosKV');
-    const engine = shared?.acceptor;
-    assert.ok(shared && engine);
+    const engine = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor ?? assert.fail();
     const before = engine.core;
     const b1: Ballot = { epoch: before.epoch, round: before.clock + 1, proposer: 1 };
     // a cell that is none: the step writes it into the table and throws when it looks inside
     const broken = { kind: 'accept', epoch: before.epoch, key: 'broken', ballot: b1, cell: undefined, next: null };
     assert.equal(engine.local(broken as unknown as RegisterRequest), null);
-    assert.equal(
-      engine.local({ kind: 'read', epoch: before.epoch, key: 'kept', ballot: b1 }),
-      null,
-      'nothing is answered from it',
-    );
-    await eventually(() => shared.acceptor !== null && shared.acceptor !== engine);
-    const { me, active } = shared.acceptor?.core ?? before;
-    assert.ok(me.boot > before.me.boot && !active, `boot ${before.me.boot}, then ${me.boot}`);
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 }, 'the others answer');
-    assert.equal(b.status?.hasQuorum, true);
+    assert.equal(engine.local({ kind: 'read', epoch: before.epoch, key: 'kept', ballot: b1 })?.kind, 'inactive');
+    await eventually(() => cluster.logged.has('disk_recovered'));
+    const recovered = () => localBucket(a.node.scheduler, 'PaxosKV')?.acceptor?.core;
+    await eventually(() => recovered()?.active === true);
+    assert.deepEqual([...(recovered()?.keys.keys() ?? [])], [canonicalKey('kept', true)]);
+    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 });
   });
 });
 
@@ -137,7 +123,7 @@ test('a new proposer has the clock of its node: a key that is there is answered 
   });
 });
 
-test('the cluster process is restarted: the buckets go on, keep their boots, and hear of changes again', async () => {
+test('the cluster process is restarted: the buckets go on, and hear of changes again', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
@@ -148,7 +134,7 @@ test('the cluster process is restarted: the buckets go on, keep their boots, and
     await b.stop();
     await c.stop();
     await eventually(async () => JSON.stringify(await PaxosKV.get('kept')).includes('no_quorum'));
-    assert.match(JSON.stringify((await a.node.run(() => Cluster.status())).waits), /PaxosKV has no quorum: 1 of 3/);
+    assert.equal((await a.node.run(() => Cluster.status())).conditions[0]?.code, 'no_quorum');
   });
 });
 
@@ -164,30 +150,28 @@ test('malformed messages and those of another version are dropped, said once, an
       b.node.send(acceptor, tuple(1, request, asker, 1, 1, []));
       b.node.send(acceptor, tuple(PROTOCOL_VERSION, request, asker, 1, 1, 1, 1, new Uint8Array([99, 1, 0])));
       b.node.send(acceptor, 'what is this');
-      b.node.send(acceptor, tuple(PROTOCOL_VERSION, nameAtom('snapshotAsk'), processOf(b, 'PaxosKV.Acceptor'), {}));
       b.node.send(proposer, tuple(PROTOCOL_VERSION, reply, 1, 0, 1, 1, new Uint8Array([99, 1, 0])));
-      b.node.send(processOf(a, '$cluster.Acceptor'), tuple(7, nameAtom('hello'), member, {}));
-      for (const kind of ['hello', 'vote', 'voted', 'snapshotAsk', 'snapshotGiven']) {
-        b.node.send(cluster1, tuple(PROTOCOL_VERSION, nameAtom(kind), member, { ask: true, b: 1 }));
-      }
+      for (const version of [1, PROTOCOL_VERSION])
+        b.node.send(cluster1, tuple(version, nameAtom('membership'), member, { kind: 'vote' }));
     }
-    await eventually(() => cluster.log.filter((line) => line.includes('malformed cluster message')).length === 5);
+    const counts = (): number[] => ['bucket_error', 'cluster_error'].map((code) => cluster.logged.all(code).length);
+    await eventually(() => counts().every((count) => count >= 2));
     assert.ok(processOf(a, '$cluster.Acceptor').equals(cluster1));
-    await eventually(() => cluster.log.filter((line) => line.includes('version')).length === 2);
     assertAnswer(await PaxosKV.put('key', 1), { ok: true, value: 1 });
     assert.ok(processOf(a, 'PaxosKV.Acceptor').equals(acceptor) && processOf(a, 'PaxosKV.Proposer').equals(proposer));
-    // one of the requests, one of the snapshot
-    assert.equal(cluster.log.filter((line) => line.includes('form of the protocol')).length, 2);
+    assert.deepEqual(counts(), [2, 2]);
   });
 });
 
-test('a bucket of its own has its own keys; stopped on all nodes and started again it is empty, the others are not touched', async () => {
+test('a bucket of its own has its own keys; stopped on all nodes and started again an ephemeral one is empty, the others are not touched', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedThree(cluster);
     const start = (): Promise<Pid[]> =>
       Promise.all(
         nodes.map(({ node }) =>
-          node.run((self) => Bucket.startLink({ bucket: 'Mine' }, { self }).then((pid) => (self.unlink(pid), pid))),
+          node.run((self) =>
+            Bucket.startLink({ bucket: 'Mine', ephemeral: true }, { self }).then((pid) => (self.unlink(pid), pid)),
+          ),
         ),
       );
     let pids = await start();
@@ -245,14 +229,15 @@ test('the supervisor of a bucket has another name if it is given, or none; its c
   });
 });
 
-test('a bucket that lost its table on one node merges what the others hold before it votes, and nothing is lost when another goes', async () => {
+test('a bucket whose supervisor is killed keeps its table and the configuration', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('key', 1);
-    const before = await b.node.run(() => Cluster.status());
-    await b.node.run((self) => self.exit(processOf(b, 'PaxosKV'), Exit.kill));
-    await eventually(() => epochOf(b) > epochIn(before));
+    const epoch = b.status?.configuration?.epoch;
+    await killAndWait(b, 'PaxosKV');
+    await b.node.run(() => PaxosKV.waitForBucket());
     await settled(a, b, c);
+    assert.equal(b.status?.configuration?.epoch, epoch);
     assertAnswer(await PaxosKV.put('other', 2), { ok: true, value: 2 });
     await a.stop();
     for (const [key, value] of [
@@ -261,27 +246,6 @@ test('a bucket that lost its table on one node merges what the others hold befor
     ] as const) {
       assertAnswer(await b.node.run(() => PaxosKV.get(key)), { ok: true, value });
     }
-  });
-});
-
-function epochOf(quorate: Quorate): number {
-  return quorate.status === null ? 0 : epochIn(quorate.status);
-}
-
-function epochIn(status: ClusterStatus): number {
-  return status.buckets.find(({ bucket }) => bucket === 'PaxosKV')?.epoch ?? 0;
-}
-
-test('the boot record of another node is refused, and the refused node leaves nothing running', async () => {
-  await withInside(async (cluster) => {
-    const storage = createMemoryStorage();
-    const first = await cluster.start(1, { recordStorage: storage });
-    await first.stop();
-    await assert.rejects(cluster.start(2, { recordStorage: storage }), {
-      code: 'state_foreign',
-      message: /start it as n1@127.0.0.1 again/,
-    });
-    await cluster.start(1, { recordStorage: storage });
   });
 });
 
@@ -329,7 +293,7 @@ test('waitForBucket resolves when a quorum is there, and says what is awaited wh
     await cluster.start(1);
     await assert.rejects(
       PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 100 }),
-      (e) => hasCode(e, 'timeout') && /start n2@127.0.0.1 and n3@127.0.0.1/.test(String(e)),
+      (e) => hasCode(e, 'timeout') && /n2@127.0.0.1.*n3@127.0.0.1/.test(String(e)),
     );
     const waiting = PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 5000 });
     await cluster.start(2);

@@ -62,7 +62,8 @@ function takeFast(quorate: Quorate, key: string, b: Ballot): void {
     historyCut: ZERO,
   };
   const message: Prepare = { kind: 'prepare', epoch: b.epoch, key: canonicalKey(key), ballot: b, fast };
-  assert.equal(localBucket(quorate.node.scheduler, 'Mine')?.acceptor?.local(message)?.kind, 'taken');
+  localBucket(quorate.node.scheduler, 'Mine')?.acceptor?.local(message);
+  assert.deepEqual(acceptorOf(quorate).keys.get(message.key)?.acceptedAt, b);
 }
 
 /** Of five thousand keys each. */
@@ -236,7 +237,7 @@ test('while a member is down, an erasure whose proposer died before it told anyb
         cell,
         next: null,
       } as const;
-      assert.equal(localBucket(node.scheduler, 'Mine')?.acceptor?.local(accept)?.kind, 'accepted');
+      localBucket(node.scheduler, 'Mine')?.acceptor?.local(accept);
     }
     await eventually(() => [a, b].every((one) => acceptorOf(one).keys.get(canonicalKey('erased'))?.chosen === true));
   });

@@ -4,14 +4,15 @@ import { test } from 'node:test';
 import { catchUp } from '../../../kv/bucket/acceptor/catch-up.ts';
 import { learnedTerm } from '../../../kv/bucket/learner/feed-terms.ts';
 import { writePart } from '../../../kv/bucket/listing.ts';
-import { KeyTable } from '../../../kv/storage/keys/key-table.ts';
-import { SHARDS } from '../../../kv/storage/keys/shards.ts';
-import { foundConfig } from '../../../kv/membership/config.ts';
 import { PaxosKV } from '../../../kv/index.ts';
+import { firstConfig } from '../../../kv/membership/config.ts';
+import type { Member } from '../../../kv/paxos/messages.ts';
+import { SHARDS } from '../../../kv/storage/keys/shards.ts';
+import { Table } from '../../../kv/storage/table.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { GenServer, type From } from '../../../supervisors/index.ts';
-import { eventually, withInside } from '../kit/cluster-inside.ts';
 import { CHOSEN } from '../kit/chosen.ts';
+import { eventually, withInside } from '../kit/cluster-inside.ts';
 
 const ALONE = { clusterSize: 1, join: () => [] };
 const KEY = canonicalKey('key', true);
@@ -29,11 +30,13 @@ test('a member catches up from the next one when a list is faulty', (t) =>
         name: 'PaxosKV.Acceptor',
       });
     }
-    const members = [cluster.name(1), ...Object.keys(listed)].map((name) => ({ name, id: name, boot: 1 }));
-    const config = foundConfig({ cluster: 'one is faulty', clusterSize: 3, members });
+    const members = [cluster.name(1), ...Object.keys(listed)].map((name) => ({ name, id: name }));
+    const config = firstConfig('one is faulty', 3, members, 'disk');
     const fetched: string[] = [];
-    const missing = { keys: new KeyTable(), isOver: () => false, fetch: (key: string) => fetched.push(key) };
-    const catching = node.spawn(catchUp('PaxosKV', config, missing));
+    const table = new Table({ id: 0, bucket: 'PaxosKV', createdEpoch: 1 }, members[0] as Member);
+    table.adopt(config, 1);
+    const missing = { acceptor: table.acceptor, isOver: () => false, fetch: (key: string) => fetched.push(key) };
+    const catching = node.spawn(catchUp('PaxosKV', missing));
     await eventually(() => !node.isAlive(catching));
     assert.deepEqual(fetched, [KEY]);
     await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor cannot catch up from x@')));

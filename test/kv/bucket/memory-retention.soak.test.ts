@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
-import { Standstill, WAITING_BYTES_MAX } from '../../../kv/bucket/disk/troubles.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import {
   Bucket,
@@ -19,6 +18,7 @@ import {
 import { encodeKey } from '../../../kv/key.ts';
 import { accepted } from '../../../kv/operations/kv-options.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
+import { storageAt } from '../../../kv/storage/replica.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
 import { heapKept, memoryKept } from '../../kit/heap.ts';
 import { freePort } from '../../kit/ports.ts';
@@ -98,35 +98,20 @@ test('only so much for its disk; a write that finds no room is made again', asyn
   const { node, kv } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV' }] });
   t.after(() => rmSync(dataDir, { recursive: true }));
   await kv.put('large', 'x'.repeat(1e6));
-  const { acceptor, table } = localBucket(node.scheduler, 'PaxosKV') ?? assert.fail();
-  const { epoch, clock } = table.core ?? assert.fail();
+  const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor ?? assert.fail();
+  const { epoch, clock } = acceptor.core;
   const key = accepted('key', encodeKey('large'));
   const ballot = { epoch, round: clock + 1, proposer: 7 };
-  for (let i = 0; i < 400; i++) acceptor?.local({ kind: 'prepare', epoch, key, ballot, fast: null });
-  assert.equal(Math.floor((table.disk?.waitingBytes ?? 0) / 2 ** 20), 256);
-  assert.ok(table.isBehind, 'what was dropped is to be fetched');
+  for (let i = 0; i < 400; i++) acceptor.local({ kind: 'prepare', epoch, key, ballot, fast: null });
+  assert.equal(Math.floor((storageAt(node.scheduler)?.pendingBytes ?? 0) / 2 ** 20), 256);
   assert.deepEqual(await kv.put('next', 1, { timeoutMs: 120_000, noQuorum: 'retry' }), { ok: true, value: 1 });
-});
-
-test('a disk that stays swamped is named, although its checkpoint grows', () => {
-  const told: unknown[] = [];
-  const standstill = new Standstill('there', (why) => told.push(why));
-  for (let i = 0; i < 10; i++) standstill.look('1', i, WAITING_BYTES_MAX);
-  assert.equal(told.length, 0);
-  for (let i = 10; i < 20; i++) standstill.look('1', i, WAITING_BYTES_MAX + 1);
-  standstill.look('2', 20, 0);
-  assert.deepEqual(told, ['cannot write to there (256 MiB wait for the disk): see to that disk', null]);
 });
 
 test('what was missed is fetched no quicker than the own disk takes it', async (t) => {
   const shared = localBucket((await start(t)).node.scheduler, 'PaxosKV') ?? assert.fail();
   const unsynced: (() => void)[] = [];
-  const disk = { trouble: null, waitingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };
-  const upkeep = new Upkeep(
-    { ...shared, table: { ...shared.table, disk: disk as never } },
-    shared.table.core ?? assert.fail(),
-    () => undefined,
-  );
+  const storage = { pendingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };
+  const upkeep = new Upkeep(shared, storage as never, shared.acceptor?.core ?? assert.fail(), () => undefined);
   t.after(() => upkeep.close());
   for (let i = 0; i < 1000; i++) upkeep.fetchLater(accepted('key', encodeKey(i)), ZERO);
   await until(() => upkeep.size < 1000);

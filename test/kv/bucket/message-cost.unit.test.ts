@@ -1,20 +1,16 @@
 /** The bytes inside of the store's messages count into what a message may cost, as terms do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readSnapshot } from '../../../kv/bucket/acceptor/snapshots.ts';
-import { assertKey } from '../../../kv/storage/storable.ts';
 import { beatenTerm, readBeaten } from '../../../kv/bucket/beats.ts';
-import { readConfig, readFields } from '../../../kv/bucket/config-terms.ts';
-import { fieldsOf, roundMaxOf, writeText } from '../../../kv/storage/fields.ts';
 import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
 import { readPart } from '../../../kv/bucket/listing.ts';
-import { assertVersion } from '../../../kv/bucket/wire.ts';
-import { foundConfig } from '../../../kv/membership/config.ts';
-import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
-import { decodeKey, VALUE_BYTES_MAX } from '../../../kv/key.ts';
+import { decodeKey } from '../../../kv/key.ts';
+import { firstConfig } from '../../../kv/membership/config.ts';
+import { assertVersion, readConfig } from '../../../kv/membership/messages.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
+import { roundMaxOf } from '../../../kv/storage/fields.ts';
+import { assertKey } from '../../../kv/storage/storable.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
-import { atom, tuple } from '../../../runtime/index.ts';
 import { LogLimit } from '../../../runtime/node/log-limit.ts';
 
 test('a list of millions is refused before it is made', () => {
@@ -33,20 +29,6 @@ test('so is one that does not say its length', () => {
   assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).list.length, 0);
 });
 
-test('and a page with more entries, or more large ones, than any member sends', () => {
-  const read = (count: number, key: string): unknown => {
-    const from = { name: 'n1@h', id: 'r1', boot: 1 };
-    const head = { from, epoch: 1, clock: 0, page: 1, last: true, copy: 0, size: count, count, ticket: 't' };
-    const entry = [fieldsOf((writer) => writeText(writer, key)), new Uint8Array(3)];
-    const bytes = Buffer.concat([new Uint8Array(1), ...Array.from({ length: count }, () => entry).flat()]);
-    return readSnapshot(tuple(PROTOCOL_VERSION, atom('snapshot'), head, bytes), 0);
-  };
-  assert.ok(read(500, ''));
-  assert.throws(() => read(501, ''), { code: 'bad_frame', message: /too many entries/ });
-  assert.ok(read(1, 'k'.repeat(VALUE_BYTES_MAX)));
-  assert.throws(() => read(2, 'k'.repeat(VALUE_BYTES_MAX)), { code: 'bad_frame', message: /too many entries/ });
-});
-
 test('a member compiles no regular expression of a key', (t) => {
   const keys = [/a/iu, new Set([/a/, /b/]), new RegExp('a'.repeat(5000))].map((key) => canonicalKey(key, true));
   const { mock } = t.mock.method(globalThis, 'RegExp');
@@ -59,10 +41,9 @@ test('a member compiles no regular expression of a key', (t) => {
 test('what is quoted of a refused message is short, and so is all that names a cluster or a member', () => {
   const long = 'x'.repeat(1 << 20);
   const isShort = ({ message }: Error): boolean => message.length < 1000;
-  assert.throws(() => readFields({ [long]: 1 }, [], 'a page'), isShort);
   assert.throws(() => assertVersion(long), isShort);
   const read = (cluster: string, id: string): unknown =>
-    readConfig(foundConfig({ cluster, clusterSize: 1, members: [{ name: 'n1@h', id, boot: 1 }] }));
+    readConfig(firstConfig(cluster, 1, [{ name: 'n1@h', id }], 'disk'));
   assert.ok(read('c', 'r1'));
   assert.throws(() => read(long, 'r1'), { code: 'bad_frame' });
   assert.throws(() => read('c', long), { code: 'bad_frame' });

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readSnapshot, readSnapshotAsk } from '../../../kv/bucket/acceptor/snapshots.ts';
-import { writeEntry } from '../../../kv/storage/entry-fields.ts';
-import { fieldsOf, ROUNDS_AHEAD_MAX, writeBallot } from '../../../kv/storage/fields.ts';
 import {
   pushReply,
   pushRequest,
@@ -13,16 +10,17 @@ import {
   replyTerm,
   requestTerm,
 } from '../../../kv/bucket/wire.ts';
-import { PROTOCOL_VERSION } from '../../../kv/cluster/messages/system-messages.ts';
+import { nextConfig } from '../../../kv/membership/config.ts';
 import { tokenOf, ZERO } from '../../../kv/paxos/ballot.ts';
-import type { Ballot, Cell, Config, Entry, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
-import { configOf } from '../paxos/small-cluster.ts';
+import type { Ballot, Cell, Config, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
+import { fieldsOf, ROUNDS_AHEAD_MAX } from '../../../kv/storage/fields.ts';
 import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import { decodeTerm, encodeTerm } from '../../../runtime/codec/terms.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { isAtom, nameAtom } from '../../../runtime/term/atom.ts';
 import { isPid, Pid } from '../../../runtime/term/pid.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
+import { configOf } from '../paxos/small-cluster.ts';
 
 const P = 2 ** 52 + 12_345;
 const pid = new Pid(nameAtom('n1@127.0.0.1'), 7, 0, 9);
@@ -66,8 +64,7 @@ const requests: RegisterRequest[] = [
 const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, floorBefore: older };
 const seen = [{ life: older }, { life: b }];
 const answer = { from: 2, epoch: 3, ballot: b, clock: 99 };
-const config: Config = { ...configOf(3, 2), prev: configOf(3), bucket: 'PaxosKV', fresh: true };
-const entry: Entry = { promised: b, ...holding, acceptedAt: b, cell: fresh, seen: [] };
+const config: Config = nextConfig(configOf(3), { kind: 'destroy', bucket: 'old' });
 const replies: RegisterReply[] = [
   { kind: 'promise', ...answer, ...holding, seen },
   { kind: 'taken', ...answer },
@@ -174,28 +171,7 @@ function requestMessage(request: RegisterRequest): Message {
   return { name: request.kind, term: requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes), read: readOneRequest };
 }
 
-const snapshotBody = { config, page: 0, ticket: 't' };
-const who = config.members[1];
-const pageHead = { from: who, epoch: 3, clock: 99, page: 0, last: true, copy: 12, size: 1, count: 1, ticket: 't' };
-const pageTerm = (head: object, floor: Ballot = older): unknown =>
-  tuple(
-    PROTOCOL_VERSION,
-    nameAtom('snapshot'),
-    head,
-    bytesOf((writer) => {
-      writeBallot(writer, floor);
-      writeEntry(writer, 'k', entry);
-    }),
-  );
-const snapshots: Message[] = [
-  {
-    name: 'snapshotAsk',
-    term: tuple(PROTOCOL_VERSION, nameAtom('snapshotAsk'), pid, snapshotBody),
-    read: readSnapshotAsk,
-  },
-  { name: 'snapshot', term: pageTerm(pageHead), read: readSnapshot },
-];
-const messages = [...requests.map(requestMessage), ...replies.map(replyMessage), ...snapshots];
+const messages = [...requests.map(requestMessage), ...replies.map(replyMessage)];
 
 /**
  * Every copy of a term in which one part of it is something else, missing or too much, with its place. Lists of things
@@ -240,7 +216,7 @@ test('nothing malformed comes through: every part of every message spoilt, cut o
       refused += 1;
     }
   }
-  assert.ok(refused > 700, String(refused));
+  assert.ok(refused > 500, String(refused));
 });
 
 test('a round too far above the own clock is malformed wherever it stands, and fine where there is no clock yet', () => {
@@ -268,16 +244,6 @@ test('a round too far above the own clock is malformed wherever it stands, and f
     replyMessage({ kind: 'nack', ...answer, promised: older, floor: high }),
     replyMessage({ kind: 'state', ...answer, ...holding, acceptedAt: high }),
     replyMessage({ kind: 'state', ...answer, ...holding, floorBefore: high }),
-    {
-      name: 'snapshot',
-      term: pageTerm({ ...pageHead, clock: far }),
-      read: readSnapshot,
-    },
-    {
-      name: 'snapshot',
-      term: pageTerm(pageHead, { ...b, round: far }),
-      read: readSnapshot,
-    },
   ];
   for (const { name, term, read } of all) {
     assert.throws(

@@ -1,20 +1,14 @@
 /** An answer counts when it has the ticket that a member was given. */
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { AcceptorEngine } from '../../../kv/bucket/acceptor/acceptor-engine.ts';
-import { Joining } from '../../../kv/bucket/acceptor/joining.ts';
-import type { SnapshotPage } from '../../../kv/bucket/acceptor/snapshots.ts';
 import { beatenTerm, type Beat } from '../../../kv/bucket/beats.ts';
-import { fieldsOf } from '../../../kv/storage/fields.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import { pushReply, replyTerm, type RequestBatch } from '../../../kv/bucket/wire.ts';
-import type { SystemMessage } from '../../../kv/cluster/messages/system-messages.ts';
-import { Tickets } from '../../../kv/cluster/messages/tickets.ts';
-import { Cluster, PaxosKV, Paxtor, type Quorate } from '../../../kv/index.ts';
+import { PaxosKV, Paxtor, type Quorate } from '../../../kv/index.ts';
 import type { Holds } from '../../../kv/locks/holds.ts';
 import { LOCK_BUCKET } from '../../../kv/locks/messages.ts';
-import { simulate } from '../../../kv/testing/index.ts';
-import { realEnv } from '../../../runtime/env.ts';
+import { fieldsOf } from '../../../kv/storage/fields.ts';
 import type { LocalNode } from '../../../runtime/index.ts';
 import { eventually, PATIENT, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
@@ -79,46 +73,3 @@ for (const forgery of FORGERIES) {
       await (forgery.counts ? holding : assert.rejects(holding, { code: 'lock_lost' }));
     }));
 }
-
-/** Each has all that comes from members' nodes be as true as a forger there can make it: all but the ticket. */
-const SPOILERS: Readonly<Record<string, (t: TestContext) => void>> = {
-  'a vote on who is a member': (t) => spoil(t, 'voted'),
-  'what a new member is given of the configurations': (t) => spoil(t, 'snapshotGiven'),
-  'a page of a merge': (t) => {
-    const { take } = Joining.prototype;
-    t.mock.method(Joining.prototype, 'take', function (this: Joining, page: SnapshotPage) {
-      take.call(this, { ...page, ticket: 'guessed' });
-    });
-  },
-};
-
-function spoil(t: TestContext, kind: SystemMessage['kind']): void {
-  const { stamp } = Tickets.prototype;
-  t.mock.method(Tickets.prototype, 'stamp', function (this: Tickets, to: string, message: SystemMessage) {
-    return stamp.call(this, to, message.kind === kind ? ({ ...message, ticket: 'guessed' } as SystemMessage) : message);
-  });
-}
-
-for (const [what, begin] of Object.entries(SPOILERS))
-  test(`${what} counts only with the ticket`, (t) =>
-    simulate({ nodes: 4, clusterSize: 3, seeds: 1 }, async (cluster) => {
-      const replace = (): Promise<unknown> =>
-        cluster.node('n1').run(() => Cluster.replaceMember('n3@127.0.0.1', 'n4@127.0.0.1', { timeoutMs: 60_000 }));
-      await cluster.advance(5000);
-      begin(t);
-      await assert.rejects(replace(), { code: 'timeout' });
-      t.mock.restoreAll();
-      await replace();
-    }));
-
-test("one member's ticket does not answer for another, and who was not asked has none", () => {
-  const tickets = new Tickets(realEnv);
-  const ballot = { epoch: 1, round: 1, proposer: 1 };
-  const question = { kind: 'vote', chain: '$c', epoch: 1, ballot, base: null, config: null } as const;
-  const [toTwo] = ['n2', 'n3'].map((name) => tickets.stamp(name, question));
-  const answer = { ...toTwo, kind: 'voted', id: 'an id', reply: { kind: 'accepted' } } as SystemMessage;
-  assert.deepEqual(
-    ['n2', 'n3', 'n4'].map((name) => tickets.admits(name, answer)),
-    [true, false, false],
-  );
-});

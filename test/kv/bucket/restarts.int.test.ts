@@ -4,15 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bucket, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
+import { Bucket, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import type { Ballot, RegisterRequest } from '../../../kv/paxos/messages.ts';
-import { hasCode } from '../../../runtime/errors.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 import { assertAnswer } from '../../kit/answers.ts';
+import { eventually, settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
 const MINE = { bucket: 'Mine' };
 const ROLES = ['Acceptor', 'Proposer', 'Learner'] as const;
@@ -107,21 +106,22 @@ for (const role of ROLES) {
   });
 }
 
-test('an acceptor whose step throws under load comes back as a new boot and merges, and nothing is lost', async () => {
+test('an acceptor whose step throws under load recovers its table from disk, and nothing is lost', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedThree(cluster);
     const load = new Load(nodes);
     for (const { node } of nodes) {
       const engine = localBucket(node.scheduler, 'PaxosKV')?.acceptor;
       assert.ok(engine);
-      const { epoch: e, clock, me } = engine.core;
+      const { epoch: e, clock } = engine.core;
       const b: Ballot = { epoch: e, round: clock + 1, proposer: 1 };
       const broken = { kind: 'accept', epoch: e, key: 'broken', ballot: b, cell: undefined, next: null };
       engine.local(broken as unknown as RegisterRequest);
       await eventually(() => {
         const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor?.core;
-        return acceptor !== undefined && acceptor.me.boot > me.boot && acceptor.active;
+        return acceptor !== undefined && acceptor !== engine.core && acceptor.active;
       });
+      await settled(...nodes);
     }
     await load.end();
     for (const error of load.errors) assert.ok(error === 'no_quorum' || error === 'unknown', String(error));
@@ -129,13 +129,14 @@ test('an acceptor whose step throws under load comes back as a new boot and merg
   });
 });
 
-test('a bucket answers once a quorum of nodes runs it, and one that starts it later merges before it votes', async () => {
+test('a bucket answers once a quorum of nodes runs it, and a node that starts it later votes too', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     const first = await start(a);
-    await assert.rejects(
-      PaxosKV.waitForBucket('Mine', { timeoutMs: 300 }),
-      (error) => hasCode(error, 'timeout') && /Mine is not founded: 2 nodes/.test(String(error)),
+    await assert.rejects(PaxosKV.waitForBucket('Mine', { timeoutMs: 300 }), { code: 'timeout' });
+    assert.deepEqual(
+      a.status?.conditions.map(({ code }) => code),
+      ['bucket_without_quorum'],
     );
     await start(b);
     await PaxosKV.waitForBucket('Mine', { timeoutMs: 5000 });
@@ -149,7 +150,7 @@ test('a bucket answers once a quorum of nodes runs it, and one that starts it la
   });
 });
 
-test('a bucket stopped on one node and started again there under load merges before it votes, and nothing is lost when another stops', async () => {
+test('a bucket stopped on one node and started again there under load loses nothing when another node stops it', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedThree(cluster);
     const [a, b, c] = nodes;

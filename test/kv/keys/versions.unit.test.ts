@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CASPaxos, PaxosKV, Register, Versions } from '../../../kv/index.ts';
+import { Cluster } from '../../../kv/node/cluster.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { atom } from '../../../runtime/term/atom.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
@@ -103,7 +104,11 @@ test('a version that was lost with most members hides none that is set afterward
     for (let i = 0; i < 4; i++) await client.run(() => Versions.append('log', 'lost'));
     for (const name of ['n2', 'n3']) cluster.crash(name);
     cluster.heal();
-    await Promise.all(['n2', 'n3'].map((name) => cluster.restart(name)));
+    const restarted = Promise.all(['n2', 'n3'].map((name) => cluster.restart(name)));
+    await cluster.advance(5000);
+    const { cluster: id, members } = client.quorate.status ?? assert.fail();
+    await cluster.node('n1').run(() => Cluster.forceReset({ cluster: id as string, members }));
+    await restarted;
     await cluster.advance(20_000);
     await client.run(() => Versions.set('log', 2, 'new'));
     assert.deepEqual(await client.run(() => Versions.latest('log')), { ver: 2, value: 'new' });

@@ -1,19 +1,10 @@
 /** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proposerName } from '../../../kv/membership/view.ts';
-import {
-  Cluster,
-  PaxosKV,
-  Paxtor,
-  Register,
-  startQuorate,
-  waitForBucket,
-  type BucketStatus,
-  type Quorate,
-} from '../../../kv/index.ts';
+import { Cluster, PaxosKV, Paxtor, Register, startQuorate, waitForBucket, type Quorate } from '../../../kv/index.ts';
 import { queueOf } from '../../../kv/locks/queue.ts';
 import { within } from '../../../kv/operations/within.ts';
+import { proposerName } from '../../../kv/server/bucket-names.ts';
 import { AGAIN, encodedLockKeyOf, MOVE, WHERE } from '../../../kv/singletons/messages.ts';
 import { askRunner } from '../../../kv/singletons/runners.ts';
 import { simulate } from '../../../kv/testing/index.ts';
@@ -138,9 +129,8 @@ test('a replacement is not done when the newcomer is lost before it votes', () =
     const { name } = cluster.node('n4').quorate.node;
     const replace = (): Promise<void> =>
       n1.run(() => Cluster.replaceMember(n3.quorate.node.name, name, { timeoutMs: 10_000 }));
-    const refused = assert.rejects(replace(), { code: 'timeout', message: /waits for n4/ });
-    const hasSeat = ({ members }: BucketStatus): boolean => members.some((member) => member.name === name);
-    await cluster.until(() => n1.quorate.status?.buckets.every(hasSeat) === true);
+    const refused = assert.rejects(replace(), { code: 'timeout' });
+    await cluster.until(() => n1.quorate.status?.members.includes(name) === true);
     cluster.crash('n4');
     await refused;
     await cluster.restart('n4');

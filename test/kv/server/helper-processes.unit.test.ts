@@ -12,11 +12,11 @@ test('a flood of what cannot be read gets fifty lines, and a minute later the lo
     const env = { ...realEnv, now: () => realEnv.now() + laterMs };
     const { node } = await cluster.start(1, { clusterSize: 1, join: () => [], env });
     const stranger = await cluster.stranger('stranger@127.0.0.1');
-    const lines = (): number => cluster.log.filter((line) => line.includes('speaks version')).length;
+    const lines = (): number => cluster.logged.all('cluster_error').length;
     const linesAfter = (versions: readonly number[], least: number): Promise<number> =>
       stranger.run(async (self) => {
         const server = tuple(CLUSTER, atom(node.name));
-        for (const version of versions) self.send(server, tuple(version, atom('hello'), self.pid, {}));
+        for (const version of versions) self.send(server, tuple(version, atom('membership'), self.pid, {}));
         await GenServer.call(server, { kind: 'status' }, { self });
         await eventually(() => lines() >= least);
         return lines();

@@ -117,7 +117,7 @@ test('members whose cluster processes were started again know their client', () 
     await member.ready();
     const client = await cluster.start(2, { clusterSize: 1, founders: [member.node.name], join: [member.node.name] });
     const hasClient = async (): Promise<boolean> =>
-      (await member.node.run(() => Cluster.status()).catch(() => null))?.clients.includes(client.node.name) === true;
+      (await member.node.run(() => Cluster.status()).catch(() => null))?.nonVoters.includes(client.node.name) === true;
     await client.ready();
     await eventually(hasClient);
     await member.node.run(async (self) => {

@@ -62,7 +62,7 @@ test('hints beyond the bound are passed over, and what follows them is taken', (
 test('none of a proposer is, however many it has at once', (t) =>
   inProcess((self, { env }) => {
     const send = t.mock.method(self, 'send', () => undefined);
-    const config: Partial<Config> = { cluster: 'c', epoch: 1, members: [{ name: 'n2@h', id: 'r2', boot: 1 }] };
+    const config: Partial<Config> = { cluster: 'c', epoch: 1, members: [{ name: 'n2@h', id: 'r2' }] };
     const batches = new Batches({ bucket: 'b', env }, self, config as Config, 1);
     for (let i = 0; i < 1000; i++) batches.add(1, hint);
     batches.post();

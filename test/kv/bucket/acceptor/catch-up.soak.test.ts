@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { localBucket } from '../../../../kv/bucket/local.ts';
 import type { BucketContext } from '../../../../kv/bucket/context.ts';
+import { localBucket } from '../../../../kv/bucket/local.ts';
 import { Register } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
@@ -25,10 +25,10 @@ async function mostAtOnce(count: number, bytes: number): Promise<number> {
     cluster.crash(n3);
     await n1.run(() => Promise.all(Array.from({ length: count }, (_, i) => Register.set(i, 'x'.repeat(bytes)))));
     await cluster.restart(n3);
-    const { proposer, table } = localBucket(n3.quorate.node.scheduler, 'PaxosKV') as BucketContext;
+    const { proposer, acceptor } = localBucket(n3.quorate.node.scheduler, 'PaxosKV') as BucketContext;
     await cluster.until(() => {
       most = Math.max(most, proposer?.core.running.size ?? 0);
-      return table.core?.keys.size === count;
+      return acceptor?.core.keys.size === count;
     });
   });
   return most;
@@ -51,7 +51,7 @@ test('a member whose list cannot be read is asked again', (t) =>
       return request.kind === 'keys' && answer instanceof Uint8Array && ++spoilt <= 2 ? answer.subarray(0, -1) : answer;
     });
     await cluster.restart(n3);
-    await cluster.until(() => localBucket(n3.quorate.node.scheduler, 'PaxosKV')?.table.core?.keys.size === 1);
+    await cluster.until(() => localBucket(n3.quorate.node.scheduler, 'PaxosKV')?.acceptor?.core.keys.size === 1);
     assert.ok(spoilt > 2);
     assert.doesNotMatch(cluster.story.join(), /bad_frame|form of the protocol/);
   }));
@@ -76,7 +76,9 @@ async function startWithFull(t: TestContext): Promise<WithFull> {
   const filler = join(disk.folder, 'filler');
   assert.throws(() => writeFileSync(filler, Buffer.alloc(2 ** 23)), { code: 'ENOSPC' });
   await first.ask('put', 'large', 'x'.repeat(900_000));
-  await until(async () => /cannot write/.test((await first.status()).waits.join()), 'it to say so', PATIENCE_MS);
+  const hasFailed = async (): Promise<boolean> =>
+    (await first.status()).conditions.some(({ code }) => code === 'disk_failed');
+  await until(hasFailed, 'the disk to fail', PATIENCE_MS);
   await first.ask('put', 'key', 1);
   return { cluster, first, full, free: () => rmSync(filler) };
 }
@@ -102,7 +104,7 @@ test('a member whose disk is full is replaced while it runs', { skip: skipWithou
 });
 
 test(
-  'a member that stops keeps its seat when the only client cannot write',
+  'a member that stops keeps its vote when the only non-voting node cannot write',
   { skip: skipWithoutMounts() },
   async (t) => {
     const disk = mountDisk('1m');
@@ -122,6 +124,6 @@ test(
       [...(await back.status()).members].sort(),
       [1, 2, 3].map((number) => cluster.name(number)),
     );
-    assert.match(client.stderr, /cannot save the boot record/);
+    assert.match(client.stderr, /disk_failed/);
   },
 );

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fieldsOf } from '../../../../kv/storage/fields.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import {
   pushRequest,
@@ -14,14 +13,15 @@ import {
   sealOf,
   type Asked,
 } from '../../../../kv/bucket/wire.ts';
-import type { Ballot, Cell, Config, Member, RegisterReply } from '../../../../kv/paxos/messages.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
+import type { Ballot, Cell, Config, Member, RegisterReply } from '../../../../kv/paxos/messages.ts';
+import { fieldsOf } from '../../../../kv/storage/fields.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../../runtime/term/tuple.ts';
 import { withInside } from '../../kit/cluster-inside.ts';
 
-test('a member refuses what was meant for another cluster, another boot or another bucket', async () => {
+test('a member refuses what was meant for another cluster, another member or another bucket', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await cluster.startSettled(1, 2, 3);
     assert.ok(a && b);
@@ -32,7 +32,6 @@ test('a member refuses what was meant for another cluster, another boot or anoth
     const strange = [
       sealOf('another', bucket, me),
       sealOf(config.cluster, 'Other', me),
-      sealOf(config.cluster, bucket, { ...me, boot: me.boot + 1 }),
       sealOf(config.cluster, bucket, { ...me, id: 'other' }),
     ];
     const put = async (seal: number, name: string, r: number): Promise<RegisterReply> => {

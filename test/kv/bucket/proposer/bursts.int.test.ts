@@ -4,7 +4,7 @@ import { mock as mocks, test } from 'node:test';
 import { Paxtor, PaxosKV, Register, type Quorate } from '../../../../kv/index.ts';
 import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
 import { Outbox } from '../../../../runtime/dist/outbox.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { eventually, withInside } from '../../kit/cluster-inside.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
 
@@ -43,8 +43,9 @@ test('thousands who stop waiting for a lock at once leave in few steps, and the 
     };
     const lock = (signal?: AbortSignal): Promise<void> =>
       quorate.node.run(() => Paxtor.withLock('hot', signal === undefined ? {} : { signal }, () => undefined));
-    let release: () => void = () => undefined;
+    let release: (() => void) | undefined;
     const held = quorate.node.run(() => Paxtor.withLock('hot', () => new Promise<void>((free) => (release = free))));
+    await eventually(() => release !== undefined);
     const gone = new AbortController();
     const crowd = Array.from({ length: 2000 }, () => lock(gone.signal).catch(() => undefined));
     // an answer that comes after they have all been heard
@@ -53,7 +54,7 @@ test('thousands who stop waiting for a lock at once leave in few steps, and the 
     gone.abort();
     await Promise.all(crowd);
     const next = lock();
-    release();
+    release?.();
     await Promise.all([held, next]);
     const count = (await countOperations()) - before;
     assert.ok(count < 1000, `it took ${count} operations`);

@@ -8,10 +8,12 @@ import { RedisServer } from '../../../../kv/bucket/redis/client.ts';
 import { readHeld } from '../../../../kv/bucket/redis/merging.ts';
 import { readReply, stepOf } from '../../../../kv/bucket/redis/steps.ts';
 import { ballotText, configText, countText, epochText, firstConfig } from '../../../../kv/bucket/redis/texts.ts';
-import { createAcceptor, setConfig, stepAcceptor, type AcceptorEffect } from '../../../../kv/paxos/acceptor.ts';
+import { createAcceptor, stepAcceptor, type AcceptorEffect } from '../../../../kv/paxos/acceptor.ts';
 import { floorAbove, ZERO } from '../../../../kv/paxos/ballot.ts';
 import { makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../../../kv/paxos/messages.ts';
+import { adopt } from '../../../../kv/paxos/transfer.ts';
+import { Random } from '../../../../kv/testing/random.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import {
   RedisServerProgram,
@@ -20,7 +22,6 @@ import {
   VALKEY,
   type Client,
 } from '../../../kit/redis-servers.ts';
-import { Random } from '../../../../kv/testing/random.ts';
 
 const STEPS = 4000;
 const KEYS = ['a', 'b\0é', 'ÿ'];
@@ -88,8 +89,7 @@ async function stepBeside(t: TestContext, name?: string): Promise<void> {
     const { server, id } = await startAcceptor(client);
     const config = firstConfig([id]);
     const acceptor = createAcceptor(config.members[0] as (typeof config.members)[0], false);
-    setConfig(acceptor, config);
-    acceptor.active = true;
+    adopt(acceptor, config, config.syncEpoch);
     const random = new Random(seed);
     const known: Ballot[] = [];
     for (let step = 0; step < STEPS / 10; step++) {
