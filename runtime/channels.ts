@@ -13,7 +13,7 @@
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
 import { stackOf, stringOf } from './errors.ts';
-import { warnOrLose } from './log.ts';
+import { warnOrLose, type LogLine } from './log.ts';
 import { RUNTIME_LOG, type NodeReportFields } from './log-messages.ts';
 import { logTextOf, type EventOf } from './log-table.ts';
 import type { Atom } from './term/atom.ts';
@@ -97,6 +97,13 @@ export interface LongScheduleReport {
   readonly pid: Pid | undefined;
 }
 
+/** A line that a layer above the runtime logs, on any thread of a node. */
+export interface LogReport {
+  /** Tells the node from other nodes of the same name. The name is in the fields of the line. */
+  readonly creation: number;
+  readonly line: LogLine;
+}
+
 function createChannel<T>(name: string): Channel<unknown, T> {
   return channel(`quorate:${name}`) as Channel<unknown, T>;
 }
@@ -106,6 +113,8 @@ export const supervisorChannel: Channel<unknown, SupervisorReport> = createChann
 export const traceChannel: Channel<unknown, TraceReport> = createChannel('trace');
 export const distChannel: Channel<unknown, DistReport> = createChannel('dist');
 export const longScheduleChannel: Channel<unknown, LongScheduleReport> = createChannel('long-schedule');
+/** Not public: applications get these lines through the `logger` option. */
+export const logChannel: Channel<unknown, LogReport> = createChannel('log');
 
 /** Until the returned function is called. Node would end the thread by what `onReport` throws, as at a peer's term. */
 export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => void): () => void {
@@ -118,6 +127,13 @@ export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => v
   };
   to.subscribe(guarded);
   return () => to.unsubscribe(guarded);
+}
+
+/** Passes on the lines of one node from `logChannel`, until the returned function is called. */
+export function subscribeToLog(node: string, creation: number, onLine: (line: LogLine) => void): () => void {
+  return subscribe(logChannel, (report) => {
+    if (report.creation === creation && report.line[2].node === node) onLine(report.line);
+  });
 }
 
 /** Publishes a report about the node itself, as opposed to one of its connections. */

@@ -5,7 +5,7 @@
  */
 
 // Environment, errors, logging and general utilities
-export { subscribe } from './channels.ts';
+export { logChannel, subscribe, subscribeToLog } from './channels.ts';
 export { describeCopies } from './copies.ts';
 export { afterTurn, refuseNextTurn, repeat, sleep } from './env.ts';
 export {

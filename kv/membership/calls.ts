@@ -18,7 +18,6 @@ import {
   union,
   type Shape,
 } from '../server/shape.ts';
-import type { ClusterLogEvent } from './log-messages.ts';
 import { isId, isNames, SHARED_REQUESTS } from './messages.ts';
 import type { ClusterRequest, RequestAnswer } from './state.ts';
 import type { ClusterStatus } from './status.ts';
@@ -93,6 +92,4 @@ export const isClusterCast: Shape = union({
 });
 
 export type ClusterNews =
-  | { readonly kind: 'status'; readonly status: ClusterStatus }
-  | { readonly kind: 'dataLost'; readonly bucket: string }
-  | { readonly kind: 'log'; readonly event: ClusterLogEvent };
+  { readonly kind: 'status'; readonly status: ClusterStatus } | { readonly kind: 'dataLost'; readonly bucket: string };

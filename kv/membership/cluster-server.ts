@@ -6,7 +6,9 @@ import { isDown, isPid, type Atom, type Down, type Env, type Pid, type Ref } fro
 import {
   equalTerms,
   innerOf,
+  logChannel,
   LogLimit,
+  logLine,
   messageOf,
   nameAtom,
   onAbort,
@@ -36,7 +38,7 @@ import type { Storage } from '../storage/storage.ts';
 import { isClusterCall, isClusterCast, type BucketUp, type ClusterCall, type ClusterCast } from './calls.ts';
 import { createState, step, tickAfterMs } from './core.ts';
 import { refusal } from './error-messages.ts';
-import type { ClusterLogEvent } from './log-messages.ts';
+import { CLUSTER_LOG, type ClusterLogEvent } from './log-messages.ts';
 import { peerTerm, readPeerTerm } from './messages.ts';
 import type { CheckedClusterOptions } from './options.ts';
 import { lastingNames } from './peers.ts';
@@ -341,7 +343,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   }
 
   #log(event: ClusterLogEvent): void {
-    this.#subscribers.publish({ kind: 'log', event });
+    const { node, pid } = this.self;
+    logChannel.publish({ creation: pid.creation, line: logLine(CLUSTER_LOG, node, event) });
     if (event.code !== 'data_lost' && event.code !== 'memory_reset') return;
     const { settings, buckets } = this.#state;
     for (const bucket of new Set([...settings.buckets, ...buckets.keys()]))

@@ -204,3 +204,20 @@ export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
   transfer_failed: warn((f) => `The state transfer has failed and starts over: ${f.detail}`),
   handover_timed_out: warn((f) => `The node stops before the handover has finished. ${f.detail}`),
 };
+
+const detail = (fields: { detail: string }): string => fields.detail;
+
+/** The store writes these messages itself. */
+export const STORE_MESSAGES: LogTable<Record<StoreLogCode, { detail: string }>> = {
+  bucket_error: error(detail),
+  bucket_info: info(detail),
+  cluster_error: error(detail),
+  lock_error: error(detail),
+  lock_info: info(detail),
+  schedule_error: error(detail),
+  schedule_info: info(detail),
+  singleton_error: error(detail),
+  watch_error: error(detail),
+};
+
+export const CLUSTER_LOG: LogTable<ClusterLogFields> = { ...CONDITIONS, ...MEMBERSHIP_EVENTS, ...STORE_MESSAGES };

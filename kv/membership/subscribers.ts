@@ -6,8 +6,6 @@ import type { ClusterNews } from './calls.ts';
 import type { ClusterStatus } from './status.ts';
 import type { BucketView } from './view.ts';
 
-const EARLY_LINES_MAX = 100;
-
 interface Subscriber {
   readonly pid: Pid;
   /** Null follows the cluster. */
@@ -19,8 +17,6 @@ export class Subscribers {
   readonly #self: Self;
   /** By the key of the pid. */
   readonly #all: Map<string, Subscriber> = new Map();
-  /** The log lines from before the first subscriber. */
-  #early: ClusterNews[] | null = [];
 
   constructor(self: Self) {
     this.#self = self;
@@ -30,9 +26,6 @@ export class Subscribers {
   add(pid: Pid, bucket: string | null, known: unknown = null): void {
     if (!this.#all.has(pid.key)) this.#self.monitor(pid);
     this.#all.set(pid.key, { pid, bucket, last: known });
-    if (bucket !== null) return;
-    for (const news of this.#early ?? []) this.#self.send(pid, castTerm(news));
-    this.#early = null;
   }
 
   onDown({ key }: Pid): void {
@@ -49,7 +42,6 @@ export class Subscribers {
   }
 
   publish(news: ClusterNews): void {
-    if (this.#early !== null && this.#early.length < EARLY_LINES_MAX) this.#early.push(news);
     for (const { pid, bucket } of this.#all.values()) if (bucket === null) this.#self.send(pid, castTerm(news));
   }
 }

@@ -113,13 +113,13 @@ export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions
 }
 
 /** A hanging disk keeps the directory locked, but it must not keep the node from stopping. */
-async function release(self: Self): Promise<void> {
+export async function release(self: Self): Promise<void> {
   const { scheduler } = innerOf(self);
   await settlesInTime(replicaClosed(scheduler), scheduler.env);
 }
 
 /** Hands this node's vote over if possible. Rejects if the cluster service exits or stops responding. */
-async function leave(self: Self): Promise<void> {
+export async function leave(self: Self): Promise<void> {
   const service = self.whereis(CLUSTER);
   if (service === undefined) return;
   const id = ClusterServer.sendRequest(

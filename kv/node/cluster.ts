@@ -1,15 +1,7 @@
 /** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
 import type { EventEmitter } from 'eventemitter3';
 import { isTagged, type Pid, type Self } from '../../runtime/index.ts';
-import {
-  DOWN,
-  GEN_CAST,
-  invalidArgument,
-  isCleanExit,
-  logLine,
-  tellListeners,
-  type LogLine,
-} from '../../runtime/internal.ts';
+import { DOWN, GEN_CAST, invalidArgument, isCleanExit, tellListeners, type LogLine } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { LOCK_TIMES } from '../locks/times.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
@@ -22,8 +14,12 @@ import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { asListener } from '../server/as-listener.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
+import { EmbeddedCluster } from './embedded-cluster.ts';
 import { nodeError } from './error-messages.ts';
-import { healthReason, NODE_LOG } from './log-messages.ts';
+import { healthReason } from './log-messages.ts';
+
+/** How long a supervisor waits for the handover of the vote. */
+const SHUTDOWN_MS = 60_000;
 
 export interface ClusterEvents {
   /** The quorum or the number of connected members changed. It may be there before you listen: read `status` too. */
@@ -52,6 +48,8 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
     asListener(() => tellListeners(events, 'status', status));
     if (isNew) asListener(() => tellListeners(events, 'quorum', status));
   };
+  const onNews = (news: ClusterNews): void =>
+    news.kind === 'status' ? onStatus(news.status) : asListener(() => tellListeners(events, 'dataLost', news.bucket));
   for (;;) {
     const server = self.whereis(CLUSTER);
     if (server === undefined) {
@@ -63,8 +61,7 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
     if (status !== null) onStatus(status);
     while (status !== null) {
       const message = await self.receive();
-      if (isTagged(message, GEN_CAST, 2))
-        asListener(() => emitNews(self.node, events, message[1] as ClusterNews, onStatus));
+      if (isTagged(message, GEN_CAST, 2)) onNews(message[1] as ClusterNews);
       else if (isTagged(message, DOWN, 5)) {
         // as with its thread: this node is in no quorum until the next one says so
         const waits = [healthReason({ code: 'store_down' }).message];
@@ -83,22 +80,6 @@ async function watchCluster(self: Self, server: Pid): Promise<ClusterStatus | nu
   } catch (error) {
     if (error instanceof CallError) return null;
     throw error;
-  }
-}
-
-function emitNews(
-  node: string,
-  events: EventEmitter<ClusterEvents>,
-  news: ClusterNews,
-  onStatus: (s: ClusterStatus) => void,
-): void {
-  switch (news.kind) {
-    case 'status':
-      return onStatus(news.status);
-    case 'dataLost':
-      return tellListeners(events, 'dataLost', news.bucket);
-    case 'log':
-      return tellListeners(events, 'log', ...logLine(NODE_LOG, node, news.event));
   }
 }
 
@@ -179,7 +160,8 @@ export const Cluster: {
   status(): Promise<ClusterStatus>;
   /**
    * The cluster service as a child of a supervisor, for a node that was not started with `startQuorate`. There is one
-   * per node. It keeps the buckets on disk unless `dataDir` is null.
+   * per node. It keeps the buckets on disk unless `dataDir` is null, and logs to the node's `logger`. When its
+   * supervisor stops it, it hands its vote to a non-voting node if there is one, and unlocks the data directory.
    *
    * ```ts
    * await Supervisor.startLink({ children: [Cluster.childSpec({ clusterSize: 3 })] });
@@ -208,8 +190,8 @@ export const Cluster: {
       const checked = checkClusterOptions(self.node, options);
       const storage = checked.dataDir === null ? 'memory' : 'disk';
       const args = { options: checked, storage, takeoverMs: LOCK_TIMES.takeoverMs, buckets: [] } as const;
-      return ClusterServer.startLink(args, { self, name: CLUSTER.name, thread: 'system' });
+      return EmbeddedCluster.startLink(args, { self, thread: 'system' });
     };
-    return { id: CLUSTER.name, start };
+    return { id: CLUSTER.name, start, shutdown: SHUTDOWN_MS };
   },
 };

@@ -4,6 +4,7 @@ import {
   CONDITIONS,
   labelled,
   MEMBERSHIP_EVENTS,
+  STORE_MESSAGES,
   type ClusterLogFields,
   type ConditionFields,
 } from '../membership/log-messages.ts';
@@ -119,16 +120,7 @@ export const NODE_LOG: LogTable<NodeLogFields> = {
     (f) => `This command ignores ${f.variables.join(', ')}. Use its arguments instead (see --help).`,
   ),
 
-  // The store writes these messages itself.
-  bucket_error: error(detail),
-  bucket_info: info(detail),
-  cluster_error: error(detail),
-  lock_error: error(detail),
-  lock_info: info(detail),
-  schedule_error: error(detail),
-  schedule_info: info(detail),
-  singleton_error: error(detail),
-  watch_error: error(detail),
+  ...STORE_MESSAGES,
 };
 
 export const HEALTH_REASONS: LogTable<HealthReasonFields> = {

@@ -19,9 +19,11 @@ import {
   assertTimeout,
   asSystemLimit,
   knownEvent,
+  logChannel,
   logLine,
   reserveNames,
   runProcess,
+  subscribeToLog,
   tellListeners,
   writeLog,
 } from '../../runtime/internal.ts';
@@ -37,6 +39,7 @@ import type { ObserverPage } from '../observe/observe.ts';
 import type { ObserveOptions } from '../observe/options.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import type { WaitOptions } from '../operations/kv-options.ts';
+import { asListener } from '../server/as-listener.ts';
 import { startNamesServer } from '../singletons/names-server.ts';
 import { boundTo, startCaller } from './bound.ts';
 import type { TreeOptions } from './cluster-tree.ts';
@@ -213,7 +216,8 @@ class RunningQuorate implements Quorate {
   #servingUntilMs = -Infinity;
   #stopped: Promise<void> | null = null;
   readonly #stopping: Stopping;
-  readonly #log: Log = (event) => tellListeners(this.#events, 'log', ...logLine(NODE_LOG, this.node.name, event));
+  readonly #log: Log = (event) =>
+    logChannel.publish({ creation: this.node.creation, line: logLine(NODE_LOG, this.node.name, event) });
 
   constructor(
     node: LocalNode,
@@ -224,7 +228,6 @@ class RunningQuorate implements Quorate {
     finder: Finder | null,
   ) {
     const { env, globalNames = true } = options;
-    const logger = loggerOf(options);
     this.node = node;
     this.#stopping = new Stopping(node);
     this.#tree = tree;
@@ -244,11 +247,16 @@ class RunningQuorate implements Quorate {
       this.#noteReady();
     });
     this.#meter = new Meter(node);
-    this.#observatory = new Observatory(node, () => this.#measure('page'));
-    this.#events.on('log', (...line) => {
-      writeLog(logger, line);
+    this.#observatory = new Observatory(
+      node,
+      () => this.#measure('page'),
+      () => this.health().waits,
+    );
+    const unsubscribe = subscribeToLog(node.name, node.creation, (line) => {
       this.#observatory.onLog(line);
+      asListener(() => tellListeners(this.#events, 'log', ...line));
     });
+    node.afterStop(unsubscribe);
   }
 
   async start(): Promise<void> {

@@ -16,9 +16,16 @@ export interface Measured {
   readonly buckets: readonly MeasuredBucket[];
 }
 
+export interface Reason {
+  readonly code: string;
+  readonly message: string;
+}
+
 interface Moment {
   readonly node: string;
   readonly nowAtMs: number;
+  /** The node's health reasons: the conditions of the cluster, or why the store cannot report them. */
+  readonly reasons: readonly Reason[];
   readonly happened: readonly Happening[];
 }
 
@@ -27,7 +34,10 @@ const ASKED_FOR = ['put', 'read', 'change'] as const;
 /** `applied`: done, and changed again since. */
 const DONE: readonly string[] = ['ok', 'applied'];
 
-export function nodeFigures({ cluster, threads, peers, buckets }: Measured, moment: Moment): NodeFigures {
+export function nodeFigures(
+  { cluster, threads, peers, buckets }: Measured,
+  { reasons, ...moment }: Moment,
+): NodeFigures {
   return {
     ...moment,
     startedAtMs: moment.nowAtMs - process.uptime() * 1000,
@@ -35,7 +45,7 @@ export function nodeFigures({ cluster, threads, peers, buckets }: Measured, mome
     threads: threads.map(({ exits, queuedBytes: _queuedBytes, ...own }) => ({ ...own, crashed: exits.crashed })),
     peers,
     buckets: buckets.map(bucketFigures),
-    status: cluster === null ? null : storeStatus(cluster),
+    status: cluster === null ? null : storeStatus(cluster, reasons),
   };
 }
 
@@ -57,12 +67,10 @@ function operationFigures(kind: OperationFigures['kind'], operations: ProposerMe
   return { kind, count, failed: count - well, totalMs: all.reduce((sum, one) => sum + one.totalMs, 0), durations };
 }
 
-export function storeStatus(status: ClusterStatus): StoreStatus {
+function storeStatus(status: ClusterStatus, reasons: readonly Reason[]): StoreStatus {
   const { cluster, connected, clusterSize, configuration, nonVoters, buckets } = status;
-  const conditions = [...status.conditions, ...status.warnings].map((condition) => ({
-    code: condition.code,
-    text: logTextOf(CONDITIONS, condition),
-  }));
+  const warnings = status.warnings.map((warning) => ({ code: warning.code, message: logTextOf(CONDITIONS, warning) }));
+  const conditions = [...reasons, ...warnings].map(({ code, message }) => ({ code, text: message }));
   const hasQuorum = isAnswered(status);
   return { cluster, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
 }

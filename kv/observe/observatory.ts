@@ -3,7 +3,7 @@ import type { LocalNode } from '../../runtime/index.ts';
 import { runProcess, type LogLine } from '../../runtime/internal.ts';
 import type { NodeFigures } from './answers.ts';
 import { Diary } from './diary.ts';
-import { nodeFigures, type Measured } from './figures.ts';
+import { nodeFigures, type Measured, type Reason } from './figures.ts';
 import { serveObserver, type ObserverPage } from './observe.ts';
 import type { ObserveOptions } from './options.ts';
 import { startReporter, type ReporterArgs } from './reporter.ts';
@@ -12,12 +12,14 @@ export class Observatory {
   readonly #node: LocalNode;
   readonly #diary: Diary;
   readonly #measure: () => Promise<Measured>;
+  readonly #reasons: () => readonly Reason[];
   readonly #pages: Set<ObserverPage> = new Set();
   #isOver = false;
 
-  constructor(node: LocalNode, measure: () => Promise<Measured>) {
+  constructor(node: LocalNode, measure: () => Promise<Measured>, reasons: () => readonly Reason[]) {
     this.#node = node;
     this.#measure = measure;
+    this.#reasons = reasons;
     this.#diary = new Diary(node, () => node.scheduler.env.systemTime());
   }
 
@@ -29,7 +31,7 @@ export class Observatory {
   async #figures(): Promise<NodeFigures> {
     const node = this.#node.name;
     const nowAtMs = this.#node.scheduler.env.systemTime();
-    return nodeFigures(await this.#measure(), { node, nowAtMs, happened: this.#diary.lines });
+    return nodeFigures(await this.#measure(), { node, nowAtMs, reasons: this.#reasons(), happened: this.#diary.lines });
   }
 
   /** What the log of the node says is told to others too. */

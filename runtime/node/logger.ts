@@ -4,6 +4,7 @@ import {
   distChannel,
   longScheduleChannel,
   subscribe,
+  subscribeToLog,
   supervisorChannel,
   traceChannel,
   type CrashReport,
@@ -67,6 +68,7 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
     subscribe(traceChannel, onTrace),
     subscribe(longScheduleChannel, onLongSchedule),
     subscribe(distChannel, onDist),
+    subscribeToLog(node.name, creation, (line) => writeLog(logger, line)),
   ];
   return () => {
     for (const stop of stops) stop();

@@ -73,11 +73,18 @@ export interface SpawnOptions {
 }
 
 /**
- * Where a process goes that is spawned by module: `caller` stays on the spawner's thread, `roundRobin` takes the worker
- * threads in turn, `leastLoaded` the one that is least busy and has fewest processes; a number is that thread.
+ * The thread of a process that is spawned by module:
+ *
+ * - a number: that thread.
+ * - `caller`: the thread of the spawner.
+ * - `system`: the thread of the connections and the store, which is thread 1, or thread 0 with `threads: 0`. Code that
+ *   blocks it delays the whole node.
+ * - `roundRobin`: the worker threads in turn.
+ * - `leastLoaded`: the worker thread that is least busy and has the fewest processes.
+ *
  * While a lost thread is replaced the others are taken; a spawn that has no choice waits for it, 30 seconds at most.
  *
- * On a node with a name both leave thread 1 to the connections and the store, unless it is the only worker thread.
+ * On a named node, `roundRobin` and `leastLoaded` avoid the system thread unless it is the only worker thread.
  * Code that may end its thread or hold it up is best spawned `isolated`.
  */
 export type Placement = number | 'caller' | 'system' | 'roundRobin' | 'leastLoaded';

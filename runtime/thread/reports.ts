@@ -2,7 +2,7 @@
  * Reports of a worker thread on their way to the thread that started the node, where they are published again: a log or
  * another subscriber sees every thread's. What in a report cannot be sent, or is large, goes as its description.
  */
-import { crashChannel, distChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
+import { crashChannel, distChannel, logChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
@@ -10,13 +10,14 @@ import { describeValue } from '../term/describe-value.ts';
 import { isTuple } from '../term/tuple.ts';
 import { isOversized } from '../process/reason-limit.ts';
 
-export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist';
+export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist' | 'log';
 
 const CHANNELS = {
   crash: crashChannel,
   supervisor: supervisorChannel,
   trace: traceChannel,
   dist: distChannel,
+  log: logChannel,
 } as const;
 
 /** Hands every report that is published on this thread to `forward`, until the returned function is called. */
