@@ -31,7 +31,7 @@ export type Health = 'well' | 'soon' | 'broken' | 'none';
 /** What a node is to the store, in a word, and how that is. */
 export function roleOf({ status }: ClusterAnswer, { node, silent }: ObservedNode): readonly [string, Health] {
   const member = status?.configuration?.members.find(({ name }) => name === node);
-  if (member?.state === 'missing' || silent === 'gone') return ['gone', 'broken'];
+  if (member?.state === 'missing' || silent === 'gone') return ['down', 'broken'];
   if (silent === 'late') return ['does not answer', 'soon'];
   if (member?.state === 'catching_up') return ['catching up', 'soon'];
   if (member?.state === 'failed') return ['disk failed', 'broken'];

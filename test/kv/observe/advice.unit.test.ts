@@ -1,4 +1,3 @@
-/** What the page says first: what needs a person, and what would help. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adviceFor } from '../../../kv/observe/advice.ts';
@@ -13,9 +12,9 @@ function status(states: readonly MemberState[], more: Partial<StoreStatus> = {})
     hasQuorum: connected >= quorum,
     connected,
     clusterSize: states.length,
-    waits: [],
-    configuration: { seats: states.length, quorum, members },
-    clients: [],
+    conditions: [],
+    configuration: { quorum, members },
+    nonVoters: [],
     buckets: [],
     ...more,
   };
@@ -32,48 +31,34 @@ function losing(subject: string, atMs: number): ObservedNode {
   };
 }
 
-test('nothing is said when all is well', () => {
-  assert.deepEqual(adviceFor(status(['active', 'active', 'active']), [], 0), []);
+test('a healthy cluster gets no advice', () => {
+  assert.deepEqual(adviceFor(status(['voting', 'voting', 'voting']), [], 0), []);
   assert.deepEqual(adviceFor(null, [], 0), []);
 });
 
-test('who is gone, since when, and what the next loss would mean', () => {
-  const [one, ...more] = adviceFor(status(['active', 'active', 'missing']), [losing('n3@h', 1000)], 253_000);
-  assert.equal(more.length, 0);
-  assert.deepEqual([one?.level, one?.title], ['soon', 'n3@h has been gone for 4 min']);
-  assert.match(one?.text ?? '', /^The store answers\. One more loss, and it waits\. Start n3@h again\.$/);
-  const [five] = adviceFor(status(['active', 'active', 'active', 'active', 'missing']), [], 0);
-  assert.deepEqual([five?.title, five?.text.includes('1 more may go')], ['n5@h is gone', true]);
+test('a missing member is reported with its downtime and the remaining fault tolerance', () => {
+  const [one, ...more] = adviceFor(status(['voting', 'voting', 'missing']), [losing('n3@h', 1000)], 253_000);
+  assert.deepEqual([one?.code, one?.level, one?.command, more], ['members_missing', 'soon', null, []]);
+  assert.match(one?.title ?? '', /n3@h.*4 min/);
+  assert.match(one?.text ?? '', /One more failure/);
+  const [ofFive] = adviceFor(status(['voting', 'voting', 'voting', 'voting', 'missing']), [], 0);
+  assert.match(ofFive?.text ?? '', /tolerates 1 more/);
 });
 
-test('a node without a seat can take it over', () => {
-  const [one] = adviceFor(status(['active', 'missing', 'active'], { clients: ['web@h'] }), [], 0);
+test('a non-voting node is suggested as the replacement', () => {
+  const [one] = adviceFor(status(['voting', 'missing', 'voting'], { nonVoters: ['web@h'] }), [], 0);
   assert.equal(one?.command, 'quorate replace n2@h web@h');
 });
 
-test('without a quorum it says how many are needed, once', () => {
-  const waits = ['no quorum: 1 of 3 nodes are connected, 2 are needed; start n2@h and n3@h'];
-  const all = adviceFor(status(['active', 'missing', 'missing'], { waits }), [], 0);
-  assert.deepEqual(
-    all.map(({ level, title }) => [level, title]),
-    [['broken', 'n2@h and n3@h are gone']],
-  );
-  assert.match(all[0]?.text ?? '', /1 of 3 members are here, 2 are needed\. Start 1 of n2@h and n3@h again/);
+test('without a quorum only the condition is reported', () => {
+  const conditions = [{ code: 'no_quorum', text: 'No quorum. Start n2@127.0.0.1. Or wait.' }];
+  assert.deepEqual(adviceFor(status(['voting', 'missing', 'missing'], { conditions }), [], 0), [
+    { code: 'no_quorum', level: 'broken', title: 'No quorum.', text: 'Start n2@127.0.0.1. Or wait.', command: null },
+  ]);
 });
 
-test('what the store waits for is passed on, with its command; what passes by itself is only noted', () => {
-  const waits = [
-    'web@h is a client: all 3 seats are taken by n1, n2 and n3; quorate resize 4 makes room for a client',
-    'bucket PaxosKV: n2@h (10 %) merges what the others hold before voting; until then none may be lost',
-    'n9@h runs with another cookie: start all nodes with the same one',
-  ];
-  const all = adviceFor(status(['active', 'active', 'active'], { waits }), [], 0);
-  assert.deepEqual(
-    all.map(({ level, command }) => [level, command]),
-    [
-      ['note', 'quorate resize 4'],
-      ['note', null],
-      ['soon', null],
-    ],
-  );
+test('the code of a condition decides whether it needs an operator', () => {
+  const conditions = ['catching_up', 'step_pending', 'peer_unreachable'].map((code) => ({ code, text: 'The same.' }));
+  const levels = adviceFor(status(['voting', 'voting', 'voting'], { conditions }), [], 0).map(({ level }) => level);
+  assert.deepEqual(levels, ['note', 'note', 'soon']);
 });

@@ -116,9 +116,9 @@ test(
       await page.evaluate("location.hash = 'cluster'");
       await nodes[2]?.kill();
       await page.getByText('quorum, 2 of 3').first().waitFor();
-      await page.getByText(/^n3 has been gone for/).waitFor();
-      await page.getByRole('link', { name: 'n3@127.0.0.1: gone' }).waitFor();
-      await page.locator('.feed').getByText('n3 is gone').waitFor();
+      await page.getByText(/^n3 is down \(for/).waitFor();
+      await page.getByRole('link', { name: 'n3@127.0.0.1: down' }).waitFor();
+      await page.locator('.feed').getByText('n3 is down').waitFor();
       await page.keyboard.press('3');
       await page.locator('main').getByText('invoices').waitFor();
       await nodes[0]?.kill();

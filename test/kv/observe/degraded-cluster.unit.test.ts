@@ -11,7 +11,7 @@ import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { createTestNode } from '../../supervisors/kit.ts';
-import { reasonCodes, reasonMessages } from '../../kit/log.ts';
+import { reasonCodes } from '../../kit/log.ts';
 
 const ALONE = { clusterSize: 1, join: () => [] };
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
@@ -22,19 +22,16 @@ async function figuresOf({ node }: Quorate): Promise<NodeFigures> {
   return heard.value;
 }
 
-test('members that are connected and do not vote are no store that answers', () =>
+test('a node without a quorum reports that to the dashboard', () =>
   withInside(async (cluster) => {
     const [first, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     await first.ready();
     await Promise.all(others.map((one) => cluster.crash(one)));
-    await cluster.start(2);
-    await until(
-      () => first.status?.buckets.some(({ members }) => members.some(({ state }) => state === 'restarted')) === true,
-    );
-    const [advice] = adviceFor((await figuresOf(first)).status, [], 0);
+    await until(() => first.status?.connected === 1);
+    const advice = adviceFor((await figuresOf(first)).status, [], 0);
     assert.deepEqual(
-      [advice?.level, advice?.text],
-      ['broken', 'The store waits: too few members vote. Start n3@127.0.0.1 again.'],
+      advice.map(({ code, level }) => [code, level]),
+      [['no_quorum', 'broken']],
     );
   }));
 
@@ -48,7 +45,7 @@ test('a thread that stands still keeps nobody waiting, and that of the store is 
   await until(() => !quorate.health().ready, undefined, 30_000);
   assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
   assert.deepEqual(reasonCodes(quorate), ['store_thread_blocked']);
-  assert.ok((await figuresOf(quorate)).status?.waits.includes(reasonMessages(quorate)));
+  assert.equal((await figuresOf(quorate)).status?.conditions[0]?.code, 'store_thread_blocked');
   quorate.node.killThread(thread);
 });
 

@@ -19,18 +19,18 @@ export const VIEWS: readonly Shown[] = [
   { view: 'wire', title: 'Threads, wire', shows: ['Round trip between nodes', 'Connections'] },
 ];
 
-/** The same answer as of so many members and clients, all of which are like the first node. */
-export function enlarged(answer: ClusterAnswer, members: number, clients: number): ClusterAnswer {
+/** The same answer as of so many members and nonVoters, all of which are like the first node. */
+export function enlarged(answer: ClusterAnswer, members: number, nonVoters: number): ClusterAnswer {
   const [first] = answer.nodes;
   const { status } = answer;
   if (first?.figures == null || status?.configuration == null) return answer;
   const { figures } = first;
-  const names = Array.from({ length: members + clients }, (_, i) =>
+  const names = Array.from({ length: members + nonVoters }, (_, i) =>
     i < members ? `payments-eu-central-${i + 1}@10.20.30.${i + 1}` : `web-frontend-7d9f8c6b5-${i}@10.20.31.${i}`,
   );
   const peersOf = (name: string): NonNullable<ObservedNode['figures']>['peers'] =>
     names.filter((one) => one !== name).map((node, i) => ({ node, queuedBytes: 0, roundTripMs: 0.2 + (i % 9) / 10 }));
-  const seats = names.slice(0, members).map((name) => ({ name, state: 'active' }) as const);
+  const voters = names.slice(0, members).map((name) => ({ name, state: 'voting' }) as const);
   return {
     ...answer,
     seenFrom: names[0] as string,
@@ -39,9 +39,9 @@ export function enlarged(answer: ClusterAnswer, members: number, clients: number
       ...status,
       connected: members,
       clusterSize: members,
-      clients: names.slice(members),
-      configuration: { seats: members, quorum: Math.floor(members / 2) + 1, members: seats },
-      buckets: status.buckets.map((bucket) => ({ ...bucket, members: seats, seats: members })),
+      nonVoters: names.slice(members),
+      configuration: { quorum: Math.floor(members / 2) + 1, members: voters },
+      buckets: status.buckets.map((bucket) => ({ ...bucket, nodes: names.slice(0, members) })),
     },
     nodes: names.map((node) => ({ ...first, node, figures: { ...figures, node, peers: peersOf(node) } })),
   };

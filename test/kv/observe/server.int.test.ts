@@ -64,7 +64,7 @@ test('the whole cluster is told; a node that is lost is shown as that, and the p
     let after = before;
     await eventually(async () => (after = await ask<ClusterAnswer>('cluster')).advice.length > 0);
     assert.deepEqual(after.nodes.at(-1)?.silent, 'gone');
-    assert.match(after.advice[0]?.title ?? '', /^n3@127\.0\.0\.1 (?:is|has been) gone/);
+    assert.equal(after.advice[0]?.code, 'members_missing');
     const happened = after.nodes[0]?.figures?.happened ?? [];
     assert.ok(happened.some(({ kind, subject }) => kind === 'down' && subject === 'n3@127.0.0.1'));
   }));

@@ -98,14 +98,14 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
     case 'up':
       return (
         <span>
-          <NodeLink node={one.subject} /> is here
+          <NodeLink node={one.subject} /> is up
         </span>
       );
     case 'down':
       return (
         <span>
           <span class="bad">
-            <NodeLink node={one.subject} /> is gone
+            <NodeLink node={one.subject} /> is down
           </span>
           <span class="soft"> ({one.text.replaceAll('_', ' ')})</span>
         </span>
