@@ -101,7 +101,7 @@ function readPair(body: unknown): Pair {
 }
 
 /**
- * `quorum` is whether this node is ready: operations are answered, and it votes (again), or whoever got its seat does;
+ * `quorum` is whether this node is ready: operations are answered, and it votes (again), or its replacement does;
  * the next one may be restarted then.
  */
 async function health(quorate: Quorate): Promise<Answer> {

@@ -1,16 +1,15 @@
-/** Commands that ask the cluster's process of a running node: `status`, `resize`, `replace`, `force-reset`. */
+/** Commands that ask the cluster service of a running node: `status`, `resize`, `replace`, `force-reset`. */
 import { realEnv } from '../../runtime/index.ts';
 import type { ClusterRequest } from '../membership/state.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { counted } from '../server/list-names.ts';
-import { atAnyMember, demand, findCuts, startAsking, statusAt, type Asking } from './asking.ts';
+import { atAnyMember, demand, findPartitions, startAsking, statusAt, type Asking } from './asking.ts';
 import type { AskCommand, ReplaceCommand } from './commands.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import { printJson, printLines, tell } from './print.ts';
 import { describeStatus } from './status-text.ts';
 
 const FORCE_MS = 10_000;
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 
 export async function runAskCommand(command: AskCommand): Promise<number> {
   const asking = await startAsking(command);
@@ -19,11 +18,9 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
     if (command.command === 'replace') tellIfReplaced(command, await statusAt(asking));
     const status = await (asked === null ? statusAt(asking) : carryOut(asking, asked.request, asked.timeoutMs));
     if (command.json) printJson(status);
-    else printLines(describeStatus(status, asked === null ? await findCuts(asking, status) : []));
+    else printLines(describeStatus(status, asked === null ? await findPartitions(asking, status) : []));
     if (command.command === 'force-reset' && !command.json)
-      printLines([
-        `it has ${counted(status.clusterSize, 'seat', 'seats')} now: if it had more, quorate resize <seats> gives them back`,
-      ]);
+      printLines([`The cluster size is now ${status.clusterSize}. To grow it again, run quorate resize N.`]);
     return EXIT_CODES.ok.code;
   } finally {
     await asking.stop();
@@ -39,37 +36,34 @@ function carryOut(first: Asking, request: ClusterRequest, timeoutMs: number): Pr
     await demand(asking, request, Math.max(0, until - now)).finally(tellWaits(asking));
     return statusAt(asking);
   };
-  // there it matters who is asked: that node stays
+  // These requests keep the node that is asked, so they cannot move to another member.
   const isForOne = request.kind === 'force' || (request.kind === 'resize' && request.clusterSize === 1);
   return isForOne ? attempt(first) : atAnyMember(first, attempt);
 }
 
-/** It may be the operator who is waited for, to start or stop a node. Gives the function that ends the telling. */
+/** Prints new conditions until the returned function is called, as the operator may have to start or stop a node. */
 function tellWaits(asking: Asking): () => void {
   let told: readonly string[] = [];
   let isOver = false;
-  const look = async (): Promise<void> => {
-    // of a node that is lost the request itself tells
+  const poll = async (): Promise<void> => {
+    // If the node is lost, the request itself reports that.
     const { waits } = await statusAt(asking).catch(() => ({ waits: told }));
     if (isOver) return;
     for (const text of waits) if (!told.includes(text)) tell(text);
     told = waits;
-    timer = realEnv.setTimer(LOOK_MS, () => void look());
+    timer = realEnv.setTimer(POLL_MS, () => void poll());
   };
-  let timer = realEnv.setTimer(LOOK_MS, () => void look());
+  let timer = realEnv.setTimer(POLL_MS, () => void poll());
   return () => {
     isOver = true;
     timer.cancel();
   };
 }
 
-/** That counts as done, so that it can be asked again; but it is also how names look that were mixed up. */
+/** Such a request succeeds, so that it can be repeated. But swapped arguments poll the same. */
 function tellIfReplaced({ leaving, joining }: ReplaceCommand, { members }: ClusterStatus): void {
   if (members.includes(leaving) || !members.includes(joining)) return;
-  tell(
-    `no seat changes hands: ${joining} has one already, and ${leaving} has none. ` +
-      `If ${joining} is the one that shall leave: quorate replace ${joining} ${leaving}`,
-  );
+  tell(`${joining} is already a voter. To replace it instead, run quorate replace ${joining} ${leaving}`);
 }
 
 function requestOf(command: AskCommand): { readonly request: ClusterRequest; readonly timeoutMs: number } | null {

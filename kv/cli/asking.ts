@@ -1,6 +1,5 @@
 /**
- * How commands reach a running cluster: a node of their own, hidden and without a seat, connects with the cookie of the
- * data directory to the first node that answers.
+ * How commands reach a running cluster: they start a hidden node, which connects to the first node that answers.
  */
 import { hostname } from 'node:os';
 import {
@@ -29,34 +28,36 @@ import { tell } from './print.ts';
 
 const HOST = '127.0.0.1';
 const STATUS_MS = 5000;
-/** For those that are asked besides: the command may well not reach them. */
-const BESIDES_MS = 1500;
-const NO_EPMD =
-  'their EPMD gives no answer: if the host is up and no firewall in the way, see to the program that has its port, which may be a node';
+/** The command may have no route to the other members, so it does not wait long for them. */
+const OTHERS_MS = 1500;
+const NO_EPMD = 'EPMD does not answer on that host. Check the firewall and the process that owns the EPMD port.';
 
 export interface Asking {
   readonly node: LocalNode;
-  /** Who answers. */
+  /** The node that answers. */
   readonly name: string;
   stop(): Promise<void>;
 }
 
 /** Rejects with `state` without a cookie, `wrongCookie`, `unreachable`. */
 export async function startAsking(asked: AskedNode): Promise<Asking> {
-  // who names the node and the cookie needs no folder
-  const folder = (): string => dataDirectory(asked.dataDir);
-  const cookie = givenCookie(asked) ?? keptCookie(folder());
+  // This is lazy, because a user without a home directory can still pass the name and the cookie.
+  const localDirectory = (): string => dataDirectory(asked.dataDir);
+  const cookie = givenCookie(asked) ?? keptCookie(localDirectory());
   const names = await namesToAsk(asked);
   if (cookie === null) {
-    if (names.length === 0) throw nobody(names);
+    if (names.length === 0) throw unreachable(names);
     const remedy = "Pass the cluster's cookie with QUORATE_COOKIE or --cookie-file, or its directory with --data-dir.";
-    throw new CommandError('state', `Cannot connect to ${names.join(', ')}: no cookie in ${folder()}. ${remedy}`);
+    throw new CommandError(
+      'state',
+      `Cannot connect to ${names.join(', ')}: no cookie in ${localDirectory()}. ${remedy}`,
+    );
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   let hint: string | undefined;
   let atPort = names;
   const resolve: ResolveNode = async (name) => {
-    // members on other hosts are likely to have the same port; those on the same one cannot
+    // Members on other hosts probably use the same port. Members on the same host cannot.
     const isBeside = !atPort.includes(name) && atPort.some((one) => hostOf(one) === hostOf(name));
     if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
     const found = await directory.lookup(nameAtom(name));
@@ -87,17 +88,17 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   }
 }
 
-/** Who names a folder that tells of no node does not mean those of the user's, which may be another cluster. */
+/** A named directory never falls back to the default one, whose nodes may belong to another cluster. */
 async function namesToAsk({ name, dataDir }: AskedNode): Promise<string[]> {
   const named = name ?? (dataDir === undefined ? readVariable('QUORATE_NAME', process.env) : null);
   if (named !== null) return [named];
-  const ofProgram = dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
-  const names = await nodesIn(dataDirectory(ofProgram ?? dataDir));
-  if (ofProgram === null || names.length > 0) return names;
-  throw nobody(names, `QUORATE_DATA_DIR says ${ofProgram}; correct or unset that, or give --name`);
+  const fromVariable = dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
+  const names = await nodesIn(dataDirectory(fromVariable ?? dataDir));
+  if (fromVariable === null || names.length > 0) return names;
+  throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
 }
 
-/** Says where it runs, as it may be seen among those who hold locks; and two machines may have the same numbers. */
+/** The name appears in the list of lock holders, so it includes the host and the pid. */
 function ownName(): string {
   const host = hostname()
     .replaceAll(/[^\w-]+/g, '-')
@@ -105,7 +106,7 @@ function ownName(): string {
   return `quorate-${host}-${process.pid}-${randomId(realEnv, 3)}@${HOST}`;
 }
 
-/** The first of the nodes that lets itself be connected to. */
+/** The first node that accepts a connection. */
 async function findAnswering(
   node: LocalNode,
   names: readonly string[],
@@ -116,27 +117,25 @@ async function findAnswering(
   node.on('refused', ({ message }) => (trouble = message));
   node.on('unreachable', (name, reason) => {
     if (reason === 'closed' || reason === 'reset')
-      trouble ??= `${name} closes the connection: if it uses TLS, set QUORATE_TLS_CERT, _KEY and _CA here too`;
+      trouble ??= `${name} closes the connection. If it uses TLS, set QUORATE_TLS_CERT, _KEY and _CA here too.`;
     if (reason === 'setup_timeout')
-      trouble ??= `${name} has its port and says nothing: it is paused or held up, or a firewall is in the way`;
+      trouble ??= `${name} does not answer on its port. Check that it is not paused, and its firewall.`;
     if (reason === 'bad_cookie') strangers.push(name);
   });
-  // whoever holds the name of one that is down gets no proof that would open an Erlang node
+  // An impostor with the name of a stopped node must not get a cookie digest that an Erlang node would accept.
   await node.scheduler.outside.reserveNames(names.map(nameAtom));
   for (const name of names) if (await node.connect(name)) return name;
-  if (strangers.length === 0) throw nobody(names, trouble ?? hint());
-  throw new CommandError(
-    'wrongCookie',
-    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie: give its QUORATE_COOKIE, --cookie-file or --data-dir`,
-  );
+  if (strangers.length === 0) throw unreachable(names, trouble ?? hint());
+  const remedy = "Pass the cluster's cookie with QUORATE_COOKIE, --cookie-file or --data-dir.";
+  throw new CommandError('wrongCookie', `Found another cookie at ${strangers.join(', ')}. ${remedy}`);
 }
 
-function nobody(
+function unreachable(
   names: readonly string[],
-  remedy = 'start one, or name one with --name or by its --data-dir; one without EPMD needs --port as well',
+  remedy = 'Start a node, or select one with --name or --data-dir. A node without EPMD also needs --port.',
 ): CommandError {
-  const tried = names.length === 0 ? 'the data directory tells of none' : `tried ${names.join(', ')}`;
-  return new CommandError('unreachable', `no running node answers (${tried}): ${remedy}`);
+  const tried = names.length === 0 ? 'the data directory names none' : `tried ${names.join(', ')}`;
+  return new CommandError('unreachable', `No running node answers (${tried}). ${remedy}`);
 }
 
 export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
@@ -145,19 +144,19 @@ export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS):
   );
 }
 
-/** A node knows only its own connections: a cut between two members that it reaches is told by these, in words. */
-export async function findCuts(asking: Asking, status: ClusterStatus): Promise<string[]> {
+/** A node knows only its own connections, so the other members are asked about theirs. */
+export async function findPartitions(asking: Asking, status: ClusterStatus): Promise<string[]> {
   const others = membersIn(status.configuration, 'voting', 'catching_up', 'failed').filter(
     (one) => one !== status.node,
   );
   if (others.length < 2) return [];
   await asking.node.scheduler.outside.reserveNames([asking.name, ...others].map(nameAtom));
-  const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, BESIDES_MS).catch(() => null)));
+  const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, OTHERS_MS).catch(() => null)));
   const missed = seen.map((there) => membersIn(there?.configuration ?? null, 'missing'));
   return others.flatMap((name, i) => {
-    // each cut once, although both its ends tell of it
+    // Both ends report a broken connection, and it is listed once.
     const far = others.filter((other, j) => missed[i]?.includes(other) && (i < j || !missed[j]?.includes(name)));
-    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}: see what keeps them apart`;
+    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}. Check the network.`;
   });
 }
 
@@ -170,7 +169,7 @@ export async function demand({ node, name }: Asking, request: ClusterRequest, ti
       runProcess(node.scheduler, (self) =>
         ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS }),
       ),
-    '; steps that were taken stay, and the members may finish it: see quorate status',
+    '. The members may still complete the change. See quorate status.',
   );
   if (answer !== null) throw new CommandError('refused', answer.message);
 }
@@ -180,9 +179,7 @@ async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Pr
     return await ask();
   } catch (error) {
     if (!(error instanceof CallError || error instanceof QuorateError)) throw error;
-    const what = hasGone(error)
-      ? 'has stopped meanwhile, or is cut off'
-      : 'runs, but its cluster service does not answer';
+    const what = hasGone(error) ? 'has stopped or is partitioned' : 'runs, but its cluster service does not answer';
     throw new CommandError('unreachable', `${name} ${what}: ${error.message}${outcome}`, error);
   }
 }
@@ -190,8 +187,8 @@ async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Pr
 const hasGone = (error: unknown): boolean => hasCode(error, 'exit') || hasCode(error, 'noconnection');
 
 /**
- * For work that may be asked for twice: the node that was asked may be one of those that the operator has to stop for
- * it. Then the other members are asked, one after the other.
+ * Runs idempotent work. The operator may have to stop the very node that was asked, so the other members are then
+ * asked in turn.
  */
 export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Promise<T>): Promise<T> {
   const others = (await statusAt(first)).members.filter((name) => name !== first.name);
@@ -203,7 +200,7 @@ export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Pr
     } catch (error) {
       const { cause } = error as Error;
       if (!hasGone(cause) && !hasCode(cause, 'noproc')) throw error;
-      tell(`${name} answers no more: going on at ${next}`);
+      tell(`${name} no longer answers. Continuing at ${next}.`);
       name = next;
     }
   }

@@ -10,7 +10,7 @@ export const EXIT_CODES = {
   failed: { code: 1, meaning: 'a step of the tour did not hold, given code threw, or output was lost' },
   usage: { code: 2, meaning: 'wrong arguments' },
   portInUse: { code: 3, meaning: 'a port is in use by another program' },
-  nameTaken: { code: 4, meaning: 'a node of that name runs already' },
+  nameTaken: { code: 4, meaning: 'the node is already running' },
   wrongCookie: { code: 5, meaning: 'the other nodes have another cookie' },
   state: { code: 6, meaning: 'the data directory, the cookie file or the backup file cannot be used' },
   unreachable: { code: 7, meaning: 'no running node answers, or no quorum' },
@@ -37,7 +37,6 @@ const EXITS: Readonly<Record<string, ExitName>> = {
   state_damaged: 'state',
   state_foreign: 'state',
   state_unusable: 'state',
-  kept_on_disk: 'state',
   backup_unusable: 'state',
   backup_refused: 'refused',
   restore_refused: 'refused',
@@ -76,7 +75,7 @@ export async function endWith(work: () => number | Promise<number>): Promise<num
 function foreseen(thrown: unknown): unknown {
   // Node starts no thread there
   if (thrown instanceof Error && thrown.message.includes('uv_cwd'))
-    return new CommandError('usage', 'the working folder has been removed: change to one that is there');
+    return new CommandError('usage', 'The working directory has been removed. Change to another one.');
   const exit = exitOf(thrown);
   return exit === undefined ? thrown : new CommandError(exit, (thrown as Error).message);
 }

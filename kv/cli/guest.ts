@@ -1,6 +1,6 @@
 /**
- * Commands that use locks: their node becomes a guest of the cluster, which talks to all members as any client does and
- * never gets a seat. So what it holds does not hang on the one node that let it in.
+ * A command that uses locks joins the cluster as a guest: a non-voting node that never becomes a voter. It talks to
+ * all members, so its locks do not depend on the node that it contacted first.
  */
 import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
@@ -47,7 +47,7 @@ export async function startGuest(
   const { node } = asking;
   try {
     const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
-    const { clusterSize, members } = await waitForFounding(asking, quorumMs);
+    const { clusterSize, members } = await waitForBootstrap(asking, quorumMs);
     const options = {
       clusterSize,
       founders: [],
@@ -75,7 +75,7 @@ export async function startGuest(
 }
 
 /** As at a first deploy, when the command is started beside the nodes. */
-async function waitForFounding(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
+async function waitForBootstrap(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
   for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, LOOK_MS)) {
     const status = await statusAt(asking);
     if (status.members.length > 0) return status;

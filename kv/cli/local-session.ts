@@ -31,16 +31,16 @@ const PROBE_MS = 2_000;
 const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
-  const folder = dataDirectory(command.dataDir);
-  await openDataDirectory(folder);
-  const cookie = givenCookie(command) ?? keepCookie(folder, realEnv);
-  const quorate = await startFirstFree(command, folder, cookie, events);
+  const directory = dataDirectory(command.dataDir);
+  await openDataDirectory(directory);
+  const cookie = givenCookie(command) ?? keepCookie(directory, realEnv);
+  const quorate = await startFirstFree(command, directory, cookie, events);
   try {
     await refuseOtherCookies(quorate.node, [
-      ...foundersOf(command, quorate),
+      ...initialMembersOf(command, quorate),
       ...(isDiscovery(command.join) ? [] : command.join),
     ]);
-    return await openSession(quorate, events, join(folder, 'repl-history'));
+    return await openSession(quorate, events, join(directory, 'repl-history'));
   } catch (error) {
     await quorate.stop();
     throw error;
@@ -115,7 +115,7 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   }
   node.off('unreachable', onUnreachable);
   if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
-  // its record says that it is no newcomer: the log names the others, and it waits for the right ones
+  // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
   if ((await node.run(() => kv.Cluster.status())).cluster !== null) return;
   const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
   throw new CommandError(
@@ -124,24 +124,24 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   );
 }
 
-function foundersOf({ founders, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
+function initialMembersOf({ founders, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
   return founders ?? checkClusterOptions(node.name, { clusterSize }).founders;
 }
 
 /** Starts the node of the given number, or of the lowest one that nobody has. */
 async function startFirstFree(
   command: NodeCommand,
-  folder: string,
+  directory: string,
   cookie: string,
   events: SessionEvents,
 ): Promise<Quorate> {
   if (command.number !== 'next')
-    return startNode(command, command.name ?? `n${command.number}@${HOST}`, folder, cookie, events);
+    return startNode(command, command.name ?? `n${command.number}@${HOST}`, directory, cookie, events);
   const taken = await takenNames();
   for (let number = 1; number <= NUMBER_MAX; number++) {
     if (taken.has(`n${number}`)) continue;
     try {
-      return await startNode(command, `n${number}@${HOST}`, folder, cookie, events);
+      return await startNode(command, `n${number}@${HOST}`, directory, cookie, events);
     } catch (error) {
       // Somebody else was quicker with this number.
       if (exitOf(error) !== 'nameTaken') throw error;
@@ -153,7 +153,7 @@ async function startFirstFree(
 function startNode(
   command: NodeCommand,
   name: string,
-  folder: string,
+  directory: string,
   cookie: string,
   events: SessionEvents,
 ): Promise<Quorate> {
@@ -161,7 +161,7 @@ function startNode(
     name,
     cookie,
     clusterSize: command.clusterSize,
-    dataDir: nodeDirectory(folder, name),
+    dataDir: nodeDirectory(directory, name),
     storage: command.storage,
     join: command.join,
     ...(command.founders === undefined ? {} : { founders: command.founders }),

@@ -41,7 +41,7 @@ export async function nodesIn(directory: string): Promise<string[]> {
 }
 
 /** A directory that cannot be read, such as lost+found, must not keep a command from finding the other nodes. */
-async function nodeIn(path: string): Promise<string | null> {
+export async function nodeIn(path: string): Promise<string | null> {
   return (await inspectDataDirectory(path).catch(() => null))?.node ?? null;
 }
 

@@ -92,14 +92,14 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'cluster-size',
     value: 'N',
-    help: 'how many nodes the cluster is meant to have (default: 3)',
+    help: 'the number of voters (default: 3)',
     commands: ['node'],
     check: whole(1, VOTERS_MAX),
   },
   {
     name: 'founders',
     value: 'NAMES',
-    help: 'nodes that may found the cluster, the same on all (default: n1 to n<cluster size>)',
+    help: 'the initial members, the same on all nodes (default: n1 to n<cluster size>)',
     commands: ['node'],
     check: nodeNames,
   },
@@ -127,7 +127,7 @@ export const OPTIONS: readonly OptionRow[] = [
   { name: 'no-epmd', help: 'all nodes listen on --port, and no other has to be open', commands: ['node'] },
   {
     name: 'data-dir',
-    value: 'FOLDER',
+    value: 'DIR',
     help: 'where nodes keep their keys and cluster membership',
     commands: ['node', 'reset', ...ASK],
     check: filled,
@@ -135,14 +135,14 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'storage',
     value: 'KIND',
-    help: 'disk (default), or memory, which can lose keys when a majority restarts',
+    help: 'disk (default), or memory, which loses its keys when a majority restarts',
     commands: ['node'],
     check: (value) => (value === 'disk' || value === 'memory' ? undefined : 'must be disk or memory'),
   },
   {
     name: 'wait',
     value: 'MS',
-    help: 'patience with a quorum (5000), a step (60000), a lock (no end)',
+    help: 'timeout of a quorum (5000), a change (60000), a lock (none)',
     commands: ['node', 'resize', 'replace', 'lock'],
     check: whole(0, 3_600_000),
   },
@@ -180,13 +180,13 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'serve',
     value: '[HOST:]PORT',
-    help: 'where browsers find the page (default: on this machine only, at a free port)',
+    help: 'address of the dashboard (default: a free port on 127.0.0.1)',
     commands: ['observe'],
     check: (value) => (readServe(value) === null ? 'must be a port, or HOST:PORT' : undefined),
   },
   {
     name: 'actions',
-    help: 'the page can stop processes, release locks, move singletons and run schedules',
+    help: 'lets the dashboard stop processes, release locks, move singletons and run schedules',
     commands: ['observe'],
   },
   {
@@ -198,7 +198,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'members',
     value: 'NAMES',
-    help: 'the nodes that go on with what they hold, separated by commas',
+    help: 'the nodes that continue with their data, separated by commas',
     commands: ['force-reset'],
     check: nodeNames,
   },

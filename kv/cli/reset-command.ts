@@ -10,7 +10,7 @@ import {
 } from '../storage/data-directory.ts';
 import type { ResetCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { dataDirectory, nodeDirectory, subdirectories } from './local-state.ts';
+import { dataDirectory, nodeDirectory, nodeIn, subdirectories } from './local-state.ts';
 import { printLines } from './print.ts';
 
 type Selected = DirectoryContents & { readonly path: string };
@@ -25,6 +25,10 @@ export async function runResetCommand(command: ResetCommand): Promise<number> {
   await resetDataDirectories(selected.map(({ path }) => path));
   const lines = selected.map(({ node, path }) => `Reset ${node ?? 'the node'} in ${path}.`);
   printLines(lines.length > 0 ? lines : [`Nothing to reset in ${directory}.`]);
+  for (const { path } of subdirectories(directory)) {
+    const node = await nodeIn(path);
+    if (node !== null) printLines([`Kept ${node} in ${path}. To reset it, run ${resetCommand(path)}.`]);
+  }
   return EXIT_CODES.ok.code;
 }
 

@@ -36,9 +36,9 @@ function describeBucket({ bucket, nodes, hasQuorum }: BucketStatus): string {
 function reducedRedundancy({ hasQuorum, configuration, buckets }: ClusterStatus): string[] {
   if (!hasQuorum || configuration === null) return [];
   const voters = membersIn(configuration, 'voting');
-  const lines = buckets.flatMap(({ bucket, nodes, hasQuorum }) => {
+  const lines = buckets.flatMap(({ bucket, nodes }) => {
     const without = voters.filter((name) => !nodes.includes(name));
-    return hasQuorum && without.length > 0 ? `Bucket ${bucket} does not run on ${without.join(', ')}.` : [];
+    return nodes.length > 0 && without.length > 0 ? `Bucket ${bucket} does not run on ${without.join(', ')}.` : [];
   });
   if (voters.length < configuration.size) lines.unshift(`Only ${voters.length} of ${configuration.size} nodes vote.`);
   return lines;

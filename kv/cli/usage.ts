@@ -3,20 +3,20 @@ import { EXIT_CODES } from './exit-codes.ts';
 import { COMMANDS as ALL_COMMANDS, OPTIONS } from './options.ts';
 
 const COMMANDS: readonly (readonly [form: string, help: string])[] = [
-  ['quorate', 'the tour: three nodes on this machine, put to the test before your eyes'],
+  ['quorate', 'runs the tour: a demo of a three-node cluster on this machine'],
   ['quorate node NUMBER', 'starts node n<NUMBER>@127.0.0.1; _ takes the next free number'],
   ['quorate lock NAME -- COMMAND', 'runs COMMAND while it holds the lock NAME of the cluster'],
-  ['quorate locks', 'who holds the locks, since when and with which token, and who waits'],
-  ['quorate singletons', 'the same of processes that run once in the cluster (Paxtor.name)'],
-  ['quorate schedules', 'when they come next, what runs, and what became of the last ticks (Schedule.start)'],
-  ['quorate schedules run NAME', 'runs one now, once; pause and resume stop its ticks and let them go on'],
-  ['quorate observe', 'a page for the browser that shows the whole cluster, live'],
-  ['quorate status', 'how a running node sees its cluster, and what it waits for'],
-  ['quorate resize N', 'changes the number of seats, one agreed step at a time'],
-  ['quorate replace A B', 'gives the seat of node A to node B, which runs without one'],
+  ['quorate locks', 'lists the locks with their holders, fencing tokens and waiters'],
+  ['quorate singletons', 'lists the singletons (Paxtor.name) and their nodes'],
+  ['quorate schedules', 'lists the schedules with their next and recent runs'],
+  ['quorate schedules run NAME', 'runs a schedule now; pause NAME and resume NAME work the same way'],
+  ['quorate observe', 'serves the dashboard'],
+  ['quorate status', 'shows the members, the buckets and the problems of the cluster'],
+  ['quorate resize N', 'changes the number of voters'],
+  ['quorate replace A B', 'gives the vote of node A to the non-voting node B'],
   ['quorate backup FILE', 'saves the keys of a running cluster to FILE'],
   ['quorate restore FILE', 'writes the keys in FILE to a new, empty cluster'],
-  ['quorate force-reset', 'the last resort: goes on with what the named nodes hold; values may be lost'],
+  ['quorate force-reset', 'unsafe recovery: continues with the data of --members; keys may be lost'],
   ['quorate reset', 'deletes the data of stopped nodes; to delete keys, name the --data-dir'],
 ];
 

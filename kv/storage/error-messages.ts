@@ -49,6 +49,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ENOSPC: 'Free some disk space or inodes.',
   EMFILE: 'Raise the limit of open files (ulimit -n).',
   ENFILE: "Raise the system's limit of open files.",
+  EEXIST: 'Choose a path that is not a file.',
+  ENOTDIR: 'Choose a path that is not below a file.',
   EROFS: 'Mount the file system for writing.',
   EACCES: 'Give this user read and write access.',
   EPERM: 'Give this user read and write access.',

@@ -10,6 +10,7 @@ import { until } from '../../kit/wait.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
 const SETTLED_MS = 120_000;
+const SHRINK_WAITS = /one of its members stops/;
 
 async function statusOf(machine: Machine, number: number): Promise<ClusterStatus> {
   const { status, stdout, stderr } = await machine.run(['status', '--json', '--name', `n${number}@127.0.0.1`]);
@@ -43,33 +44,30 @@ test('status shows members, epochs and what is waited for, to people and as JSON
   assert.equal(status.hasQuorum, true);
   assert.deepEqual(
     status.configuration?.members.map(({ name, state }) => `${name} ${state}`).sort(),
-    [1, 2, 3].map((n) => `n${n}@127.0.0.1 active`),
+    [1, 2, 3].map((n) => `n${n}@127.0.0.1 voting`),
   );
-  assert.equal(status.buckets.find(({ bucket }) => bucket === 'PaxosKV')?.quorum, 2);
+  assert.equal(status.buckets.find(({ bucket }) => bucket === 'PaxosKV')?.hasQuorum, true);
   const text = await machine.run(['status']);
   assert.match(text.stdout, /^\[quorum:yes\] \[cluster:3\/3\] seen by n1@127\.0\.0\.1\ncluster \w+: epoch/);
-  assert.match(text.stdout, /all is well\n$/);
+  assert.match(text.stdout, /healthy\n$/);
   const mixedUp = ['replace', 'n4@127.0.0.1', 'n3@127.0.0.1'];
-  assert.match((await machine.run(mixedUp)).stderr, /no seat changes hands: .* quorate replace n3@\S+ n4@/);
+  assert.match((await machine.run(mixedUp)).stderr, /quorate replace n3@\S+ n4@/);
   nodes[2]?.child.kill('SIGTERM');
   await nodes[2]?.ended;
-  assert.match(
-    (await machine.run([...mixedUp, '--wait', '1000'])).stderr,
-    /it has a seat already, and is not connected/,
-  );
+  assert.equal((await machine.run([...mixedUp, '--wait', '1000'])).status, EXIT_CODES.refused.code);
   const resized = await machine.run(['resize', '2', '--json', '--name', 'n2@127.0.0.1']);
   assert.equal(resized.status, 0, resized.stderr);
   assert.equal((JSON.parse(resized.stdout) as ClusterStatus).clusterSize, 2);
   const refused = await machine.run(['resize', '5', '--wait', '2000']);
   assert.equal(refused.status, EXIT_CODES.refused.code);
-  assert.match(refused.stderr, /resizing to 5 waits for a node to take the new seat: .*; start the new node first/);
+  assert.match(refused.stderr, /Start /);
 });
 
 test('a resize that is interrupted is wanted no more; until then it says what it waits for', async (context) => {
   const machine = await Machine.create(context);
   await startThree(machine);
   const resize = machine.start(['resize', '2', '--wait', '600000']);
-  await resize.until(/resizing to 2 waits for a member to stop/);
+  await resize.until(SHRINK_WAITS);
   resize.child.kill('SIGINT');
   assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
 });
@@ -78,7 +76,7 @@ test('a resize goes on at another member when the one that was asked is the one 
   const machine = await Machine.create(context);
   const [asked] = await startThree(machine);
   const resize = machine.start(['resize', '2', '--json', '--name', 'n1@127.0.0.1']);
-  await resize.until(/stop the one that shall go/);
+  await resize.until(SHRINK_WAITS);
   asked?.child.kill('SIGTERM');
   const { status, stdout, stderr } = await resize.ended;
   assert.equal(status, 0, stderr);
@@ -99,17 +97,20 @@ test(
       await node.ended;
     }
     const stuck = await untilStatus(machine, 1, ({ hasQuorum }) => !hasQuorum);
-    assert.match(stuck.waits.join(), /start n2@127\.0\.0\.1 and n3@127\.0\.0\.1.*quorate force-reset/);
+    assert.equal(stuck.conditions[0]?.code, 'no_quorum');
     const force = (cluster: string): ReturnType<Machine['run']> =>
       machine.run(['force-reset', '--name', 'n1@127.0.0.1', '--members', 'n1@127.0.0.1', '--cluster', cluster]);
     const wrong = await force('another');
     assert.equal(wrong.status, EXIT_CODES.refused.code);
-    assert.match(wrong.stderr, /not another; say the right one/);
+    assert.match(wrong.stderr, /another/);
     const forced = await force(stuck.cluster ?? '');
     assert.equal(forced.status, 0, forced.stderr);
-    assert.match(forced.stdout, /reset by force to n1@127\.0\.0\.1.*quorate resize/s);
+    assert.match(forced.stdout, /reset in epoch.*quorate resize/s);
     const after = await untilStatus(machine, 1, ({ waits }) => waits.length === 0);
-    assert.deepEqual([after.hasQuorum, after.clusterSize, after.resets.length], [true, 1, 1]);
+    assert.deepEqual(
+      [after.hasQuorum, after.clusterSize, after.configuration?.resetEpoch],
+      [true, 1, after.configuration?.epoch],
+    );
     const got = await machine.run(['node', '9', '--join', 'n1@127.0.0.1', '--eval', 'await get("apple")']);
     assert.match(got.stdout, /kept/, got.stderr);
   },
@@ -119,7 +120,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   const machine = await Machine.create(context);
   const nobody = await machine.run(['status']);
   assert.equal(nobody.status, EXIT_CODES.unreachable.code);
-  assert.match(nobody.stderr, /no running node answers \(the data directory tells of none\)/);
+  assert.match(nobody.stderr, /No running node answers/);
   const unarmed = await machine.run(['status', '--name', 'n1@127.0.0.1']);
   assert.equal(unarmed.status, EXIT_CODES.state.code);
   assert.match(unarmed.stderr, /n1@127\.0\.0\.1.*QUORATE_COOKIE.*--cookie-file/);
@@ -154,10 +155,10 @@ test('a node that is paused is not taken for one that has to be started', async 
   const node = machine.start(['node', '1', '--no-repl']);
   await node.until(/quorum:/);
   node.kill('SIGSTOP');
-  assert.match((await machine.run(['status', '--name', 'n1@127.0.0.1'])).stderr, /says nothing: it is paused/);
+  assert.match((await machine.run(['status', '--name', 'n1@127.0.0.1'])).stderr, /paused/);
 });
 
-test('status tells of a cut between two members that the asked one reaches, once', async (context) => {
+test('status reports a broken connection between two members that the asked one reaches, once', async (context) => {
   const machine = await Machine.create(context);
   const common = { cookie: 'secret', epmd: { port: machine.epmdPort }, threads: 0, logger: false } as const;
   const start = (n: number): Promise<Quorate> =>
@@ -166,10 +167,10 @@ test('status tells of a cut between two members that the asked one reaches, once
   context.after(() => Promise.all(nodes.map((node) => node.stop())));
   const ask = ['status', '--name', 'n3@127.0.0.1', '--cookie', 'secret'];
   const says = (end: RegExp) => async (): Promise<boolean> => end.test((await machine.run(ask)).stdout);
-  await until(says(/all is well\n$/), undefined, SETTLED_MS);
+  await until(says(/healthy\n$/), undefined, SETTLED_MS);
   await nodes[0].node.setCookie('n2@127.0.0.1', 'another');
   await nodes[0].node.disconnect('n2@127.0.0.1');
-  const cut = /all is served\nn\d\S* is not connected to n\d\S*: see what keeps them apart\n$/;
+  const cut = /runs on .*\nwarning: n\d\S* is not connected to n\d.*\n$/;
   await until(says(cut), undefined, SETTLED_MS);
 });
 

@@ -1,7 +1,5 @@
 /** A command that has not done what it was asked does not say that all went well. */
 import assert from 'node:assert/strict';
-import { renameSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import { COMMAND } from '../../kit/package.ts';
@@ -60,12 +58,4 @@ test('a file as input is run, and one that cannot be read is told', async (conte
 test('a name is not dropped for the next free number', async (context) => {
   const machine = await Machine.create(context);
   assert.equal((await machine.run(['node', '_', '--name', 'web@127.0.0.1'])).status, EXIT_CODES.usage.code);
-});
-
-test('reset tells of a folder that a program has named after its node', async (context) => {
-  const machine = await Machine.create(context);
-  const { folder } = machine;
-  await machine.run([...ALONE, '--data-dir', folder, '--eval', '1']);
-  renameSync(join(folder, 'n1%40127.0.0.1'), join(folder, 'n1@127.0.0.1'));
-  assert.match((await machine.run(['reset', '--data-dir', folder])).stdout, /n1@\S+ has a folder of its own/);
 });

@@ -202,25 +202,21 @@ test('a command bears as long a silence as others are told to wait', { skip: unl
   assert.deepEqual(await first.ended, { status: 0, stdout: 'begins\ngoes on\n', stderr: '' });
 });
 
-test(
-  'who runs a command under a lock gets no seat, whatever is vacant or asked for',
-  { skip: unlessSoak },
-  async (context) => {
-    const machine = await Machine.create(context);
-    const founders = ['--founders', 'n1@127.0.0.1,n2@127.0.0.1', '--cluster-size', '3'];
-    const nodes = [1, 2].map((number) => machine.start(['node', String(number), '--no-repl', ...founders]));
-    await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
-    const holder = lockShell(machine, 'echo has it; read -r line', ...PATIENT);
-    await holder.until(/has it/);
-    const status = JSON.parse((await machine.run(['status', '--json'])).stdout) as ClusterStatus;
-    assert.deepEqual([status.members, status.clients], [['n1@127.0.0.1', 'n2@127.0.0.1'], []]);
-    const [, guest = ''] = /held by (\S+)/.exec((await machine.run(['locks'])).stdout) ?? [];
-    assert.match(guest, /^quorate-/);
-    const replaced = await machine.run(['replace', 'n2@127.0.0.1', guest, '--wait', '300']);
-    assert.equal(replaced.status, EXIT_CODES.refused.code, replaced.stdout);
-    assert.doesNotMatch(nodes.map((node) => node.output).join(), /quorate-/);
-  },
-);
+test('a lock command never becomes a voter, even if a vote is vacant', { skip: unlessSoak }, async (context) => {
+  const machine = await Machine.create(context);
+  const founders = ['--founders', 'n1@127.0.0.1,n2@127.0.0.1', '--cluster-size', '3'];
+  const nodes = [1, 2].map((number) => machine.start(['node', String(number), '--no-repl', ...founders]));
+  await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
+  const holder = lockShell(machine, 'echo has it; read -r line', ...PATIENT);
+  await holder.until(/has it/);
+  const status = JSON.parse((await machine.run(['status', '--json'])).stdout) as ClusterStatus;
+  assert.deepEqual([status.members, status.nonVoters], [['n1@127.0.0.1', 'n2@127.0.0.1'], []]);
+  const [, guest = ''] = /held by (\S+)/.exec((await machine.run(['locks'])).stdout) ?? [];
+  assert.match(guest, /^quorate-/);
+  const replaced = await machine.run(['replace', 'n2@127.0.0.1', guest, '--wait', '300']);
+  assert.equal(replaced.status, EXIT_CODES.refused.code, replaced.stdout);
+  assert.doesNotMatch(nodes.map((node) => node.output).join(), /quorate-/);
+});
 
 test('--wait is also the time for a quorum', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
@@ -240,7 +236,7 @@ test('--wait is also the time for a quorum', { skip: unlessSoak }, async (contex
   assert.equal(status, 0, stderr);
 });
 
-test('and for a cluster that is not founded yet', { skip: unlessSoak }, async (context) => {
+test('and for a cluster that is not bootstrapped yet', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl']).until(/node_started/);
   const patient = lockShell(machine, 'true', ...PATIENT, '--wait', '60000');
