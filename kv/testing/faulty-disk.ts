@@ -147,6 +147,11 @@ export class FaultyDisk {
     for (let i = at; i < at + length; i++) cache.writeUInt8(cache.readUInt8(i) ^ 1, i);
   }
 
+  /** What the file is sure to contain after a power loss; undefined if it may be missing. */
+  syncedBytes(name: string): Buffer | undefined {
+    return this.#syncedNames.get(name)?.disk;
+  }
+
   sizeOf(name: string): number {
     return this.#contentOf(name).cache.length;
   }

@@ -7,7 +7,7 @@ import type { Scenario } from './scenario.ts';
 import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 
 /**
- * Controls that take more are run on demand: `npm run sim -- cluster/founders --off record-saved-late --seeds 1000`.
+ * Controls that take more are run on demand: `npm run sim -- cluster/onlookers --off disputes-stand --seeds 1000`.
  */
 const SEEDS_OF_CONTROLS = 60;
 

@@ -1,7 +1,6 @@
 /** What a settled cluster does that nobody uses: each event of a machine wakes its program. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Checks } from './cluster/checks.ts';
 import { drawParameters } from './cluster/parameters.ts';
 import { loadSystem } from './cluster/system.ts';
 import { World } from './cluster/world.ts';
@@ -12,15 +11,13 @@ const SECONDS = 60;
 /** Looks at the cluster and its peers, sweeps of two buckets; and a sign of life from each of three others. */
 const WAKES_MAX = 7;
 
-test('an idle node wakes a few times a second, with a seat or without', async () => {
+test('an idle node wakes a few times a second, whether or not it votes', async () => {
   let events: string[] = [];
   const parameters = { ...drawParameters(new Random(1), { sizes: [3], surplus: [1, 1] }), netTicktimeMs: 5000 };
   const world = new World(await loadSystem(), 1, parameters, (line) => void events.push(line));
-  const checks = new Checks(world, () => undefined);
   for (const site of world.sites) world.clockwork.after(site.place, () => world.start(site));
   await world.run(SETTLED_MS);
-  assert.ok(checks.isSettled(), checks.describeUnsettled());
-  assert.equal(world.sites[0]?.quorate?.status?.clients.length, 1);
+  assert.equal(world.sites[0]?.quorate?.status?.nonVoters.length, 1);
   events = [];
   await world.run(SETTLED_MS + SECONDS * 1000);
   for (const { place } of world.sites) {

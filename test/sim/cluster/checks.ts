@@ -1,166 +1,125 @@
-/**
- * What must hold of the cluster as a whole, whatever happens to it: configurations, who votes, and that nothing is left
- * behind.
- */
-import { equalTerms } from '../../../runtime/term/equal.ts';
+/** The invariants of the membership (PROTOCOL.md, 7 and 8), and the conditions for a settled cluster. */
+import { isDeepStrictEqual } from 'node:util';
+import { isForced } from '../../../kv/membership/config.ts';
+import type { MemberId } from '../../../kv/paxos/messages.ts';
+import { quorumSize } from '../../../kv/paxos/quorum.ts';
+import { hasMember } from '../../../kv/paxos/transfer.ts';
+import type { ClusterConfig, HardState } from '../../../kv/storage/hard-state.ts';
 import { Violation } from '../invariants.ts';
-import type { BootRecord, Config } from './system.ts';
+import type { HardStates } from './hard-states.ts';
 import type { Site, World } from './world.ts';
 
-const CLUSTER_CHAIN = '$c';
+export type Reset = 'memory' | 'forced';
+
+export interface Listeners {
+  onSaved(site: Site): void;
+  onReset(reset: Reset): void;
+}
 
 export class Checks {
-  readonly counts = { configurations: 0, fresh: 0 };
+  readonly counts = { configurations: 0, resets: 0 };
   readonly #world: World;
-  readonly #onFresh: () => void;
-  /** What was recorded as decided, by chain and epoch. */
-  readonly #decided: Map<string, Config> = new Map();
-  /** Looked at: a record keeps the same objects. */
-  readonly #seen: WeakSet<Config> = new WeakSet();
-  #cluster: string | null = null;
-  /** The newest of the cluster. */
-  #own: Config | null = null;
-  /** Of every bucket. */
-  readonly #newest: Map<string, Config> = new Map();
+  readonly #hardStates: HardStates;
+  readonly #listeners: Listeners;
+  readonly #seen: WeakSet<HardState> = new WeakSet();
+  readonly #decided: Map<number, ClusterConfig> = new Map();
+  /** The members that have durably accepted a configuration, by its JSON. */
+  readonly #acceptors: Map<string, Set<MemberId>> = new Map();
+  /** The generation of the tables with which a member has voted in an epoch. */
+  readonly #generations: Map<string, number> = new Map();
 
-  constructor(world: World, onFresh: () => void) {
+  constructor(world: World, hardStates: HardStates, listeners: Listeners) {
     this.#world = world;
-    this.#onFresh = onFresh;
+    this.#hardStates = hardStates;
+    this.#listeners = listeners;
   }
 
-  /** A record is durable from now on; nothing that follows from it has been sent yet. */
-  onSaved(site: Site, record: BootRecord): void {
-    for (const config of record.system.configs) this.#onDecided(site, CLUSTER_CHAIN, config);
-    for (const [bucket, chain] of Object.entries(record.buckets))
-      for (const config of chain.configs) this.#onDecided(site, bucket, config);
-  }
-
-  /** Whoever votes in a bucket is a member of the configuration that it votes in. */
-  votes(): void {
+  /** Runs after every event. */
+  check(): void {
     for (const site of this.#world.sites) {
-      const acceptor = this.#world.bucketOf(site)?.table.core ?? null;
-      if (acceptor === null || !acceptor.active) continue;
-      const { me, config } = acceptor;
-      const isListed = config?.members.some((m) => m.name === me.name && m.id === me.id && m.boot === me.boot) === true;
-      if (!isListed) throw new Violation(`${site.name} votes as boot ${me.boot}, which has no seat`);
+      const hard = this.#hardStates.of(site);
+      if (hard === null) continue;
+      if (!this.#seen.has(hard)) this.#onSaved(site, hard);
+      this.#checkVoter(site, hard);
     }
   }
 
-  /** May this machine lose its memory now, so that the others can still go on and give it back? */
-  canSpare(site: Site): boolean {
-    if (this.#world.parameters.storage === 'disk' || this.#world.parameters.isReckless) return true;
-    const isSpare = (config: Config, bucket: string): boolean => {
-      const others = this.#world.sites.filter((other) => other !== site && this.#holds(other, bucket, config));
-      if (!config.members.some(({ name }) => name === site.name)) {
-        const { members, seats, mergeSize } = config;
-        const isMergedFrom = config.prev?.members.some(({ name }) => name === site.name) === true;
-        // until they have merged they need as many as the former configuration asks for, which may have been larger
-        const merged = others
-          .map((other) => this.#world.bucketOf(other, bucket)?.table.core)
-          .filter((core) => core?.active === true && core.epoch === config.epoch);
-        if (isMergedFrom && merged.length < mergeSize && others.length < Math.max(mergeSize, config.prev.mergeSize))
-          return false;
-        // it may be taking a vacant seat, with a vote that is on no disk yet: then a merge needs one more
-        return members.length === seats || others.length >= Math.min(members.length, mergeSize + 1);
-      }
-      // the bucket may be following the cluster to more seats, likewise; an empty one counts as a member that is lost
-      const following = this.#own !== null && this.#own.seats > config.size ? Math.ceil((config.size + 1) / 2) : 0;
-      return others.length >= Math.max(config.mergeSize, config.prev?.mergeSize ?? 0, following);
-    };
-    for (const [bucket, newest] of this.#newest) if (!isSpare(newest, bucket)) return false;
-    // what was voted on may have been decided, or will be
-    for (const { disk } of this.#world.sites) {
-      for (const [bucket, { vote }] of Object.entries(disk?.buckets ?? {})) {
-        const isOver = (vote.config?.epoch ?? 0) <= (this.#newest.get(bucket)?.epoch ?? 0);
-        if (vote.config !== null && !isOver && !isSpare(vote.config, bucket)) return false;
-      }
-    }
-    return true;
-  }
-
-  /**
-   * Every node runs and sees all members, and these see every node; every seat that can be filled is, by members that
-   * vote; nobody with a seat waits.
-   */
+  /** All nodes run and know the newest configuration, every vote that can be filled is, and nothing is waited for. */
   isSettled(): boolean {
-    return this.#world.sites.every((site) => {
-      const status = site.quorate?.status;
-      if (site.isStopping || status == null || status.configuration === null) return false;
-      const { configuration, buckets, members, clients } = status;
-      const isWhole = ({ seats, members: M }: typeof configuration): boolean =>
-        seats === configuration.seats &&
-        M.length === Math.min(seats, this.#world.sites.length) &&
-        M.every(({ state, name }) => state === 'active' && members.includes(name));
-      const isWell = isWhole(configuration) && buckets.every(isWhole);
-      // clients that lost each other for long need not find each other again
-      if (clients.includes(site.name)) return isWell;
-      return isWell && members.length + clients.length === this.#world.sites.length && status.waits.length === 0;
+    const { sites } = this.#world;
+    const epoch = this.#hardStates.newest?.epoch;
+    return sites.every(({ quorate, isStopping }) => {
+      const status = quorate?.status;
+      if (isStopping || status?.configuration == null || status.configuration.epoch !== epoch) return false;
+      const { members, size } = status.configuration;
+      const isFull = members.length === Math.min(size, sites.length);
+      return isFull && members.every(({ state }) => state === 'voting') && status.conditions.length === 0;
     });
   }
 
   describeUnsettled(): string {
     return this.#world.sites
-      .map((site) => {
-        const status = site.quorate?.status ?? null;
-        if (status === null) return `${site.name} ${site.life === null ? 'does not run' : 'has not started'}`;
-        const members = [status.configuration, ...status.buckets]
-          .map((of) => `${of?.seats}: ${of?.members.map(({ name, state }) => `${name} ${state}`).join(', ')}`)
-          .join('; ');
-        const seen = `${site.name} sees ${status.connected} of ${status.clusterSize}`;
-        return `${seen}, seats ${members}, waits: ${status.waits.join('; ') || 'no'}`;
+      .map(({ name, life, quorate }) => {
+        if (quorate?.status == null) return `${name} ${life === null ? 'is not running' : 'has not started'}`;
+        const { configuration, conditions } = quorate.status;
+        const members = configuration?.members.map((member) => `${member.name} ${member.state}`).join(', ');
+        return `${name}: epoch ${configuration?.epoch}, size ${configuration?.size}, ${members}; ${JSON.stringify(conditions)}`;
       })
       .join('\n');
   }
 
-  /**
-   * Has it something that a joiner can merge? One that missed a merge of all may find nobody any more to make up for
-   * it.
-   */
-  #holds(site: Site, bucket: string, { members: M, epoch: e }: Config): boolean {
-    const acceptor = site.isStopping ? null : (this.#world.bucketOf(site, bucket)?.table.core ?? null);
-    if (acceptor === null || !(e === 1 || acceptor.active || acceptor.sealed !== null)) return false;
-    for (let missed = acceptor.epoch + 1; missed < e; missed++)
-      if (this.#decided.get(`${bucket} ${missed}`)?.mergeAll === true) return false;
-    const { me } = acceptor;
-    return M.some((m) => m.name === me.name && m.id === me.id && m.boot === me.boot);
+  #checkVoter(site: Site, hard: HardState): void {
+    const acceptor = this.#world.tableOf(site, this.#world.bucket);
+    if (acceptor?.active !== true) return;
+    const { epoch, config } = acceptor;
+    if (config === null || !hasMember(config, hard.id) || epoch > (hard.config?.epoch ?? 0))
+      throw new Violation(`${site.name} votes in epoch ${epoch}, but has not saved that it is a member of it`);
+    const voter = `${hard.id} ${epoch}`;
+    if ((this.#generations.get(voter) ?? hard.generation) !== hard.generation)
+      throw new Violation(`${site.name} has lost its tables in epoch ${epoch}, and votes in that epoch again`);
+    this.#generations.set(voter, hard.generation);
   }
 
-  #onDecided(site: Site, chain: string, config: Config): void {
-    if (this.#seen.has(config)) return;
-    this.#seen.add(config);
-    const at = `${chain} ${config.epoch}`;
-    const known = this.#decided.get(at);
-    if (known !== undefined) {
-      if (!equalTerms(known, config))
-        throw new Violation(`two configurations for ${at}: ${JSON.stringify(known)} and ${JSON.stringify(config)}`);
-      return;
-    }
-    this.#decided.set(at, config);
+  #onSaved(site: Site, hard: HardState): void {
+    this.#seen.add(hard);
+    this.#listeners.onSaved(site);
+    const { id, config, vote } = hard;
+    if (vote.accepted !== null) this.#acceptorsOf(vote.accepted).add(id);
+    if (config === null) return;
+    const known = this.#decided.get(config.epoch);
+    if (known === undefined) this.#onDecided(site, id, config);
+    else if (!isDeepStrictEqual(known, config))
+      throw new Violation(`two configurations for one epoch: ${JSON.stringify(known)} and ${JSON.stringify(config)}`);
+  }
+
+  #onDecided(site: Site, proposer: MemberId, config: ClusterConfig): void {
+    const { epoch, size, members, prev, resetEpoch } = config;
+    this.#decided.set(epoch, config);
     this.counts.configurations += 1;
-    this.#world.note(site.place, 'decided', `${at}: ${config.members.map((m) => `${m.name} ${m.boot}`).join(', ')}`);
-    this.#cluster ??= config.cluster;
-    if (config.cluster !== this.#cluster) throw new Violation(`two clusters: ${this.#cluster} and ${config.cluster}`);
-    if (chain !== CLUSTER_CHAIN && config.epoch > (this.#newest.get(chain)?.epoch ?? 0))
-      this.#newest.set(chain, config);
-    if (chain === CLUSTER_CHAIN && config.epoch > (this.#own?.epoch ?? 0)) this.#own = config;
-    if (config.fresh === true && chain !== CLUSTER_CHAIN) this.#onFreshDecided(chain, config);
-    // machines fail so that the others can always give back what is lost, or all is
-    if (config.forced === true && !this.#world.parameters.isReckless)
-      throw new Violation(`${chain} goes on with what is left, and need not have lost anything`);
+    this.#world.note(site.place, 'decided', `epoch ${epoch}, size ${size}: ${members.map(({ name }) => name).join()}`);
+    if (prev !== null && isForced(prev, config)) return this.#reset('forced');
+    // A single member saves its acceptance and the decision at once.
+    const acceptors = this.#acceptorsOf(config);
+    if (prev === null ? size === 1 : prev.size === 1) acceptors.add(proposer);
+    if (acceptors.size < quorumSize(prev?.size ?? size))
+      throw new Violation(
+        `epoch ${epoch} was decided, but only ${acceptors.size} members have saved their vote for it`,
+      );
+    if (resetEpoch !== epoch) return;
+    if (config.storage === 'disk' || !this.#hardStates.isBeyondRepair(this.#decided.get(epoch - 1) ?? null))
+      throw new Violation(`the cluster restarts empty in epoch ${epoch}, although its data is not lost`);
+    this.#reset('memory');
   }
 
-  /** A bucket may begin anew only when nobody has anything of it any more. */
-  #onFreshDecided(bucket: string, config: Config): void {
-    this.counts.fresh += 1;
-    if (this.#world.parameters.storage === 'disk')
-      throw new Violation(`bucket ${bucket} begins anew although it is on disks`);
-    const before = this.#decided.get(`${bucket} ${config.epoch - 1}`) ?? null;
-    for (const member of before?.members ?? []) {
-      const site = this.#world.sites.find(({ name }) => name === member.name);
-      const holder = site === undefined ? null : (this.#world.bucketOf(site, bucket)?.table.core ?? null);
-      if (holder !== null && holder.me.id === member.id && holder.me.boot === member.boot)
-        throw new Violation(`bucket ${bucket} begins anew although ${member.name} has its state`);
-    }
-    if (bucket === this.#world.system.DEFAULT_BUCKET) this.#onFresh();
+  #reset(reset: Reset): void {
+    this.counts.resets += 1;
+    this.#listeners.onReset(reset);
+  }
+
+  #acceptorsOf(config: ClusterConfig): Set<MemberId> {
+    const key = JSON.stringify(config);
+    const acceptors = this.#acceptors.get(key) ?? new Set();
+    this.#acceptors.set(key, acceptors);
+    return acceptors;
   }
 }

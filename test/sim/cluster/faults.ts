@@ -1,5 +1,6 @@
-/** What is done to the machines, the connections between them and the programs that run there. */
-import type { Checks } from './checks.ts';
+/** The faults of the machines, their disks and their network. */
+import { DATA_DIR } from '../../../kv/testing/world.ts';
+import type { HardStates } from './hard-states.ts';
 import type { Operators } from './operators.ts';
 import type { PlannedFault } from './plan.ts';
 import type { Site, World } from './world.ts';
@@ -10,26 +11,38 @@ const RESTART_MS = 5;
 const HANG_MS_MAX = 25_000;
 /** Two that do not reach each other, while others reach both, stop nothing: so it may last. */
 const LINK_MS_MAX = 10_000;
+const TABLES = `${DATA_DIR}/buckets`;
 
 export class Faults {
-  readonly counts = { breaks: 0, partitions: 0, crashes: 0, stops: 0, freezes: 0, kills: 0, fullDisks: 0 };
+  readonly counts = { breaks: 0, partitions: 0, crashes: 0, stops: 0, freezes: 0, kills: 0, fullDisks: 0, losses: 0 };
   readonly #world: World;
-  readonly #checks: Checks;
+  readonly #hardStates: HardStates;
   readonly #operators: Operators;
   readonly #onSkewed: (site: Site) => void;
   /** Of blocked directions, how many faults block each. */
   readonly #blocks: Map<number, number> = new Map();
+  readonly #awaitingSave: PlannedFault[] = [];
   #isHealed = false;
 
-  constructor(world: World, checks: Checks, operators: Operators, onSkewed: (site: Site) => void) {
+  constructor(world: World, hardStates: HardStates, operators: Operators, onSkewed: (site: Site) => void) {
     this.#world = world;
-    this.#checks = checks;
+    this.#hardStates = hardStates;
     this.#operators = operators;
     this.#onSkewed = onSkewed;
   }
 
   plan(fault: PlannedFault): void {
-    this.#world.clockwork.after(fault.atMs, () => this.#strike(fault));
+    this.#world.clockwork.after(fault.atMs, () =>
+      fault.awaitsSave === true ? this.#awaitingSave.push(fault) : this.#strike(fault),
+    );
+  }
+
+  onSaved({ place }: Site): void {
+    const { random, parameters } = this.#world;
+    const fault = this.#awaitingSave.length > 0 && random.chance(0.3) ? this.#awaitingSave.shift() : undefined;
+    if (fault === undefined) return;
+    const a = random.chance(0.5) && place !== fault.b ? place : fault.a;
+    this.#later(random.pick([0, random.between(0, 4 * parameters.latencyMs[1])]), () => this.#strike({ ...fault, a }));
   }
 
   /** Everything works again from now on, and every machine runs. */
@@ -40,6 +53,7 @@ export class Faults {
     network.heal();
     for (const site of sites) {
       this.#freeDisk(site, site.fullDisk);
+      this.#failSyncs(site, 0);
       site.life?.thaw();
       this.#world.start(site);
     }
@@ -73,21 +87,14 @@ export class Faults {
       case 'membersOut':
         return this.#blackout(sites.slice(0, this.#world.parameters.clusterSize), forMs / 4);
       case 'stop':
-        if (!this.#checks.canSpare(site)) return;
-        return this.#stop(site, forMs);
-      case 'handOver':
-        return this.#stop(site, forMs);
-      case 'loss':
-        this.counts.crashes += 1;
-        return this.#world.crash(site, fault.isTold);
+        return void this.#stop(site).then(() => this.#startAgain(site, forMs));
       case 'freeze':
       case 'sleep':
         return this.#freeze(site, forMs, fault.kind === 'sleep');
       case 'kill':
         return this.#kill(site, fault.roll);
-      case 'killBucket':
-        if (!this.#checks.canSpare(site)) return;
-        return this.#killNamed(site, this.#world.bucket);
+      case 'killChild':
+        return this.#killNamed(site, fault.roll < 0.5 ? this.#world.bucket : '$cluster');
       case 'skew':
         site.skewMs += (fault.roll - 0.5) * 4000;
         this.#world.note(fault.a, 'clock set', `by ${((fault.roll - 0.5) * 4000).toFixed(0)} ms`);
@@ -98,17 +105,21 @@ export class Faults {
         this.#world.note(site.place, 'disk hangs');
         site.diskBackMs = Math.max(site.diskBackMs, this.#world.nowMs + fault.roll * HANG_MS_MAX);
         return;
+      case 'failSyncs':
+        this.#failSyncs(site, 0.3);
+        return this.#later(forMs, () => this.#failSyncs(site, 0));
+      case 'wipe':
+        return this.#wipe(site, fault);
+      case 'damage':
+        return this.#damage(site, fault);
       case 'grow':
         return this.#operators.grow(site);
       case 'resize':
-        return this.#operators.resize(site, fault);
+        return void this.#operators.resize(site, 1 + Math.floor(fault.roll * sites.length));
       case 'replace':
         return this.#operators.replace(site, fault);
-      case 'shrink': {
-        const leaving = sites[fault.b] as Site;
-        const restart = (): void => this.#startAgain(leaving, forMs);
-        return void this.#operators.shrink(site, leaving, fault, restart);
-      }
+      case 'shrink':
+        return void this.#shrink(site, fault);
     }
   }
 
@@ -141,7 +152,7 @@ export class Faults {
   }
 
   #crash(site: Site, isTold: boolean, forMs: number): void {
-    if (site.life === null || !this.#checks.canSpare(site)) return;
+    if (site.life === null || !this.#mayEnd(site)) return;
     this.counts.crashes += 1;
     this.#world.crash(site, isTold);
     this.#later(RESTART_MS + forMs, () => this.#world.start(site));
@@ -158,11 +169,81 @@ export class Faults {
     }
   }
 
-  #stop(site: Site, forMs: number): void {
-    if (!this.#world.isUp(site) || site.isStopping || site.life?.isFrozen === true) return;
+  /** Any number of machines may end at once, unless that costs them their tables. */
+  #mayEnd(site: Site): boolean {
+    const { storage, isReckless } = this.#world.parameters;
+    return storage === 'disk' || isReckless || this.#hardStates.canSpare(site);
+  }
+
+  async #stop(site: Site): Promise<void> {
+    if (site.isStopping || site.life?.isFrozen !== false || !this.#mayEnd(site)) return;
     this.counts.stops += 1;
-    const restart = (): void => this.#startAgain(site, forMs);
-    this.#world.stop(site).then(restart, (error: unknown) => this.#world.fail(error as Error));
+    await this.#world.stop(site).catch((error: unknown) => this.#world.fail(error as Error));
+  }
+
+  /** Removes one or two members in a row. They stop before the request, or while it waits. */
+  async #shrink(at: Site, { roll, isTold, forMs }: PlannedFault): Promise<void> {
+    const status = at.quorate?.status;
+    if (status == null) return;
+    const members = this.#world.sites.filter((site) => site !== at && status.members.includes(site.name));
+    const leaving = members.slice(roll < 0.5 ? -1 : -2);
+    const resize = (): Promise<void> => this.#operators.resize(at, Math.max(1, status.clusterSize - leaving.length));
+    const resized = isTold ? resize() : null;
+    for (const site of leaving) await this.#stop(site);
+    await (resized ?? resize());
+    for (const site of leaving) this.#startAgain(site, forMs);
+  }
+
+  /** The machine comes back with an empty disk. */
+  #wipe(site: Site, { isTold, forMs }: PlannedFault): void {
+    if (!this.#mayLoseData(site)) return;
+    this.#crash(site, isTold, forMs);
+    if (site.life !== null) return;
+    this.#world.note(site.place, 'loses its data directory');
+    this.counts.losses += 1;
+    site.folders.clear();
+    this.#world.wiped.add(site);
+    this.#hardStates.loseDirectory(site);
+  }
+
+  /** One table file is lost or has a flipped bit when the machine comes back. */
+  #damage(site: Site, { isTold, forMs, roll }: PlannedFault): void {
+    if (!this.#mayLoseData(site)) return;
+    this.#crash(site, isTold, forMs);
+    const [hard, disk] = [this.#hardStates.of(site), site.folders.get(TABLES)];
+    // The only member of a cluster refuses to start with damaged tables.
+    if (disk === undefined || !hard?.syncedEpoch || hard.config?.members.length === 1) return;
+    const names = disk.names().filter((name) => name.startsWith(`${hard.generation}.`));
+    // Damage after the watermark cannot be told from a torn write, and the oldest segments may be obsolete.
+    const segment = Math.max(0, ...names.map((name) => Number(/synced-(\d+)-[1-9]/.exec(name)?.[1] ?? 0)));
+    const manifest = `${hard.generation}.manifest`;
+    const isListed = segment >= Number(/"firstSegment":(\d+)/.exec(String(disk.syncedBytes(manifest)))?.[1]);
+    const name = isListed && roll < 0.7 ? `${hard.generation}.wal-${segment}` : manifest;
+    if (!names.includes(name) || this.#hardStates.hasLostTables(site)) return;
+    this.#world.note(site.place, 'has a damaged file', name);
+    this.counts.losses += 1;
+    if (this.#world.random.chance(0.5)) disk.rot(name, 15);
+    else disk.cut(name, 0);
+    this.#hardStates.loseTables(site);
+  }
+
+  /** Even a reckless run leaves one node to force a reset on. */
+  #mayLoseData(site: Site): boolean {
+    const hardStates = this.#hardStates;
+    const { sites, parameters } = this.#world;
+    if (hardStates.canSpare(site)) return !this.#operators.isForcing;
+    const { newest } = hardStates;
+    if (!parameters.isReckless || this.#operators.isForcing || newest?.resetEpoch !== 0) return false;
+    const others = hardStates.actual(sites.filter((other) => other !== site));
+    return others.some(({ config, syncedEpoch }) => config?.epoch === newest.epoch && syncedEpoch > 0);
+  }
+
+  /** A node without other members would refuse to start. */
+  #failSyncs(site: Site, chance: number): void {
+    const disk = site.folders.get(TABLES);
+    if (disk === undefined || (this.#hardStates.of(site)?.config?.members.length ?? 1) === 1) return;
+    this.#world.note(site.place, 'syncs fail', `with a chance of ${chance}`);
+    disk.failure = chance;
   }
 
   /** Also when it stopped only after everything had healed. */
@@ -205,7 +286,7 @@ export class Faults {
   #kill(site: Site, roll: number): void {
     const { bucket, parameters, system } = this.#world;
     const parts = ['Acceptor', 'Proposer', 'Learner'].map((part) => `${bucket}.${part}`);
-    const names = [...parts, '$cluster.Acceptor', ...(parameters.locks === null ? [] : [system.LOCK_SERVER.name])];
+    const names = [...parts, ...(parameters.locks === null ? [] : [system.LOCK_SERVER.name])];
     this.#killNamed(site, names[Math.floor(roll * names.length)] as string);
   }
 

@@ -66,9 +66,9 @@ export class LockChecks {
   look(): void {
     for (const holders of this.#holders.values()) this.#exclusion(holders);
     for (const site of this.#world.sites) {
-      const acceptor = this.#world.bucketOf(site, this.#world.bucket)?.table.core ?? null;
-      if (acceptor === null) continue;
-      for (const [key, { cell, chosen }] of this.#entriesOf(acceptor.keys as KeyTable)) {
+      const acceptor = this.#world.tableOf(site, this.#world.bucket);
+      if (acceptor?.active !== true) continue;
+      for (const [key, { cell, chosen }] of this.#entriesOf(acceptor.keys)) {
         if (cell === null || this.#seen.has(cell)) continue;
         if (chosen) this.#seen.add(cell);
         this.#queue(key, ticketsOf(cell), chosen);

@@ -99,13 +99,13 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
   },
   {
     ...control(
-      'anew-at-once',
+      'restarts-at-once',
       '10.11: members that have forgotten all tickets wait until their holders have stopped',
-      'kv/cluster/bucket-plan',
-      '? locks.takeoverMs : 0',
-      '? 0 : 0',
+      'kv/membership/planner',
+      'delayMs: takeoverMs',
+      'delayMs: 0',
     ),
-    scenario: 'cluster/lock-amnesia',
+    scenario: 'cluster/memory-reset',
   },
   {
     ...control(

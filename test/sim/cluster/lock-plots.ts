@@ -7,8 +7,8 @@ import type { LockParameters, PlannedAsk } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { PlannedFault, Plot } from './plan.ts';
 
-/** At the founding. */
-export const SEATS = 3;
+/** The cluster size at the bootstrap. */
+export const VOTERS = 3;
 /** When the holder has the lock for sure. */
 const HELD_MS = 300;
 /** For what the members do about it when they hear each other again, while the holder still has it. */
@@ -28,8 +28,8 @@ interface Stage {
 export function drawPlot(random: Random, { machines, locks, latencyMs }: Parameters): Plot {
   if (locks === null) throw new Error('a plot is about locks');
   const { times, slowest } = locks;
-  // the last machine has no seat yet; the members change only while all of them are heard
-  const isGrowing = machines > SEATS && random.chance(0.6);
+  // the last machine has no vote yet; the members change only while all of them are heard
+  const isGrowing = machines > VOTERS && random.chance(0.6);
   const holder = isGrowing ? machines - 1 : slowest;
   const others = Array.from({ length: machines }, (_, place) => place).filter((place) => place !== holder);
   if (random.chance(0.5)) others.reverse();

@@ -86,9 +86,9 @@ export class LockWork {
   /** What is still there of locks that everybody gave back. */
   leftBehind(): readonly string[] {
     return this.#world.sites.flatMap((site) => {
-      const shared = this.#world.bucketOf(site, this.#world.bucket);
-      const size = shared?.locks?.size ?? 0;
-      const keys = [...(shared?.table.core?.keys.keys() ?? [])];
+      const size = this.#world.bucketOf(site, this.#world.bucket)?.locks?.size ?? 0;
+      const acceptor = this.#world.tableOf(site, this.#world.bucket);
+      const keys = acceptor?.active === true ? [...acceptor.keys.keys()] : [];
       return [
         ...keys.map((key) => `the lock ${key.slice(-2)} on ${site.name}`),
         ...(size > 0 ? [`${size} tickets of ${site.name}`] : []),

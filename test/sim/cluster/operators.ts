@@ -1,104 +1,96 @@
-/** What operators ask of a cluster while it works: more seats, fewer, and one member for another. */
+/** What operators ask of a running cluster: to resize it, to replace a member, and to reset it after too many losses. */
 import { Violation } from '../invariants.ts';
-import type { Checks } from './checks.ts';
+import type { HardStates } from './hard-states.ts';
 import type { PlannedFault } from './plan.ts';
 import type { Site, World } from './world.ts';
 
-const PATIENCE_MS = 8000;
-/** Answers that tell an operator why nothing, or not all, was done. */
+const timeoutMs = 8000;
+/** The errors that tell an operator why a request was not carried out, or not completely. */
 const REFUSALS: readonly string[] = [
   'timeout',
-  'resize_conflict',
+  'resize_refused',
   'member_already',
   'no_member',
   'no_cluster',
   'not_connected',
+  'state_unusable',
+  'stopped',
 ];
 
 export class Operators {
   readonly counts = { requests: 0, granted: 0 };
-  /** Requests without an answer. */
-  openCount = 0;
+  isForcing = false;
   readonly #world: World;
-  readonly #checks: Checks;
+  readonly #hardStates: HardStates;
+  readonly #open: Set<{ readonly site: Site; readonly close: () => void }> = new Set();
 
-  constructor(world: World, checks: Checks) {
+  constructor(world: World, hardStates: HardStates) {
     this.#world = world;
-    this.#checks = checks;
+    this.#hardStates = hardStates;
+  }
+
+  get openCount(): number {
+    return this.#open.size;
+  }
+
+  onLifeOver(site: Site): void {
+    for (const request of this.#open) if (request.site === site) request.close();
   }
 
   grow(at: Site): void {
     const size = at.quorate?.status?.clusterSize;
-    const { length } = this.#world.sites;
-    if (size !== undefined && size < length) this.#ask(at, `grow to ${size + 1}`, size + 1);
+    if (size !== undefined && size < this.#world.sites.length) void this.resize(at, size + 1);
   }
 
-  /** To any size, while all run. */
-  resize(at: Site, { roll }: PlannedFault): void {
-    const size = 1 + Math.floor(roll * this.#world.sites.length);
-    this.#ask(at, `resize to ${size}`, size);
-  }
-
-  /** Somebody stops, before the request or with it, and gets no seat when it comes back. */
-  async shrink(at: Site, leaving: Site, { roll }: PlannedFault, onDone: () => void): Promise<void> {
-    const status = at.quorate?.status;
-    const isMember = status?.members.includes(leaving.name) === true;
-    if (status == null || !isMember || status.clusterSize < 3 || !this.#isFree(leaving)) return;
-    const size = status.clusterSize - 1;
-    const ask = (): Promise<void> => new Promise((resolve) => this.#ask(at, `shrink to ${size}`, size, resolve));
-    const asked = roll < 0.5 ? ask() : null;
-    await this.#world.stop(leaving);
-    await (asked ?? ask());
-    onDone();
+  resize(at: Site, size: number): Promise<void> {
+    return this.#request(at, `resize to ${size}`, () => this.#world.system.Cluster.resizeCluster(size, { timeoutMs }));
   }
 
   replace(at: Site, { roll }: PlannedFault): void {
     const status = at.quorate?.status;
-    if (status == null || status.clients.length === 0) return;
+    if (status == null || status.nonVoters.length === 0) return;
     const pick = (names: readonly string[]): string => names[Math.floor(roll * names.length)] as string;
-    const [leaving, joining] = [pick(status.members), pick(status.clients)];
+    const [leaving, joining] = [pick(status.members), pick(status.nonVoters)];
     const { Cluster } = this.#world.system;
-    this.#request(at, `replace ${leaving} by ${joining}`, () =>
-      Cluster.replaceMember(leaving, joining, { timeoutMs: PATIENCE_MS }),
+    void this.#request(at, `replace ${leaving} by ${joining}`, () =>
+      Cluster.replaceMember(leaving, joining, { timeoutMs }),
     );
   }
 
-  #isFree(site: Site): boolean {
-    return site.quorate !== null && !site.isStopping && site.life?.isFrozen === false && this.#checks.canSpare(site);
+  /** Continues with the running nodes that have the newest data. The caller knows that the old quorum is gone. */
+  forceReset(): void {
+    const hardStates = this.#hardStates;
+    const config = hardStates.newest;
+    const syncedEpoch = (site: Site): number => hardStates.of(site)?.syncedEpoch ?? 0;
+    const usable = this.#world.sites
+      .filter((site) => site.quorate !== null && !site.isStopping && !hardStates.hasLostTables(site))
+      .sort((a, b) => syncedEpoch(b) - syncedEpoch(a));
+    const at = usable.find((site) => hardStates.of(site)?.config?.epoch === config?.epoch);
+    if (config === null || at === undefined) return;
+    const members = usable.slice(0, 1 + this.#world.random.below(config.size)).map(({ name }) => name);
+    const force = (): Promise<void> => this.#world.system.Cluster.forceReset({ cluster: config.cluster, members });
+    this.isForcing = true;
+    void this.#request(at, `force a reset to ${members.join()}`, force).then(() => (this.isForcing = false));
   }
 
-  #ask(at: Site, what: string, clusterSize: number, onDone?: () => void): void {
-    const { Cluster } = this.#world.system;
-    this.#request(at, what, () => Cluster.resizeCluster(clusterSize, { timeoutMs: PATIENCE_MS }), onDone);
-  }
-
-  #request(at: Site, what: string, ask: () => Promise<void>, onDone: () => void = () => undefined): void {
-    const { quorate, life } = at;
-    if (quorate === null || life === null || at.isStopping) return onDone();
+  /** Resolves when the request has ended, in whatever way. */
+  #request(site: Site, what: string, ask: () => Promise<void>): Promise<void> {
+    const { quorate, life, place } = site;
+    if (quorate === null || life === null || life.isFrozen || site.isStopping) return Promise.resolve();
     this.counts.requests += 1;
-    this.openCount += 1;
-    this.#world.note(at.place, 'asked to', what);
-    let isOpen = true;
-    const close = (answer: string): void => {
-      if (!isOpen) return;
-      isOpen = false;
-      this.openCount -= 1;
-      this.#world.note(at.place, 'answers', `${what}: ${answer}`);
-      onDone();
-    };
-    quorate.node
-      .run(ask)
-      .then(() => {
-        if (life.isOver) return close('ended');
-        this.counts.granted += 1;
-        close('done');
-      })
-      .catch((error: unknown) => {
-        const { code = '' } = error as { readonly code?: string };
-        close(life.isOver ? 'ended' : code);
-        // stopped: the process that was asked was killed
-        if (life.isOver || at.isStopping || REFUSALS.includes(code) || code === 'stopped') return;
-        this.#world.fail(new Violation(`${what}, asked of ${at.name}, failed: ${String(error)}`));
-      });
+    this.#world.note(place, 'asked to', what);
+    return new Promise((resolve) => {
+      const request = { site, close: (): void => void (this.#open.delete(request) && resolve()) };
+      this.#open.add(request);
+      const onAnswer = (error?: Error & { readonly code?: string }): void => {
+        request.close();
+        if (life.isOver) return;
+        this.#world.note(place, 'answers', `${what}: ${error?.code ?? 'done'}`);
+        if (error === undefined) this.counts.granted += 1;
+        else if (!site.isStopping && !REFUSALS.includes(error.code ?? ''))
+          this.#world.fail(new Violation(`${what}, asked of ${site.name}, failed: ${String(error)}`));
+      };
+      quorate.node.run(ask).then(() => onAnswer(), onAnswer);
+    });
   }
 }

@@ -5,9 +5,10 @@ import type { Plot } from './plan.ts';
 
 export interface Parameters {
   readonly machines: number;
-  /** Seats at the founding. */
+  /** At the bootstrap. */
   readonly clusterSize: number;
   readonly sizeVaries: boolean;
+  readonly replaceAfterMs: number;
   /** Machines are started within this time. */
   readonly startsMs: number;
   /** Faults begin with the first start, not only when the cluster has settled. */
@@ -16,59 +17,43 @@ export interface Parameters {
   readonly busyMs: number;
   readonly operations: number;
   readonly keys: number;
+  readonly ledgerWrites: number;
   /** Share of puts among operations, of changes among the others, and of puts that are bound to something. */
   readonly puts: number;
   readonly changes: number;
   readonly bound: number;
   /** How many of each. */
-  readonly faults: Readonly<Record<FaultKind, number>>;
+  readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
   readonly faultMsMax: number;
   /** Somebody answers in the name of members all the while. */
   readonly isForged: boolean;
   /** Further keys are written, listed and watched all the while. */
   readonly hasOnlookers: boolean;
-  /** Machines lose their memory whether or not the others can give it back. */
+  /** Machines lose their data even if the cluster cannot recover from that without a reset. */
   readonly isReckless: boolean;
   readonly latencyMs: readonly [least: number, most: number];
   readonly saveMs: readonly [least: number, most: number];
   readonly netTicktimeMs: number;
   /** How far the clocks of the machines are off at most. */
   readonly skewMs: number;
-  /** Where values are: on disks nothing is ever lost. */
   readonly storage: 'memory' | 'disk';
   /** Null: nobody asks for locks, and the nodes keep none. */
   readonly locks: LockParameters | null;
 }
 
-/** What befalls a cluster, and what operators ask of it. */
-const FAULT_KINDS = [
-  'break',
-  'partition',
-  'slow',
-  'crash',
-  'blackout',
-  'stop',
-  'freeze',
-  'kill',
-  'killBucket',
-  'skew',
-  'nodeSplit',
-  'grow',
-  'shrink',
-  'replace',
-] as const;
-
-/** Drawn only where they are wanted: so the seeds of the other scenarios stay what they were. */
-const RARE_KINDS = ['fullDisk', 'sleep', 'membersOut', 'hangDisk', 'handOver', 'loss', 'link', 'resize'] as const;
-
-export type FaultKind = (typeof FAULT_KINDS)[number] | (typeof RARE_KINDS)[number];
+/** What happens to a cluster, and what operators ask of it (faults.ts). */
+export type FaultKind =
+  | ('break' | 'partition' | 'nodeSplit' | 'link' | 'slow')
+  | ('crash' | 'blackout' | 'membersOut' | 'stop' | 'freeze' | 'sleep' | 'kill' | 'killChild' | 'skew')
+  | ('fullDisk' | 'hangDisk' | 'failSyncs' | 'wipe' | 'damage')
+  | ('grow' | 'shrink' | 'resize' | 'replace');
 
 /** What a scenario says of its runs; the rest is drawn. A pair is a range. */
 export interface Spec {
   /** Runs take several times as long as others. */
   readonly isLong?: true;
   readonly sizes?: readonly number[];
-  /** More machines than seats. */
+  /** More machines than votes. */
   readonly surplus?: readonly [least: number, most: number];
   readonly faults?: Partial<Record<FaultKind, readonly [least: number, most: number]>>;
   readonly startsMs?: number;
@@ -87,7 +72,15 @@ export interface Spec {
   readonly isForged?: true;
   readonly hasOnlookers?: true;
   readonly isReckless?: true;
-  readonly isOnDisk?: true;
+  readonly isInMemory?: true;
+  /** The library runs with the limits of in-small.ts. */
+  readonly isSmall?: true;
+  /** Some faults wait for a step of the membership. At random times they would rarely hit one. */
+  readonly targetsSteps?: true;
+  /** The store must serve before the faults heal. */
+  readonly staysAvailable?: true;
+  readonly replaceAfterMs?: readonly number[];
+  readonly ledgerWrites?: readonly [least: number, most: number];
   readonly locks?: LockSpec;
   /** Nothing else happens than this. */
   readonly plot?: (random: Random, parameters: Parameters) => Plot;
@@ -107,16 +100,14 @@ const SAVE_MS = [
 export function drawParameters(random: Random, spec: Spec): Parameters {
   const size = random.pick(spec.sizes ?? [3, 3, 5]);
   const whole = ([least, most]: readonly [number, number]): number => least + random.below(most - least + 1);
-  const counts: [FaultKind, number][] = FAULT_KINDS.map((kind) => [kind, whole(spec.faults?.[kind] ?? [0, 0])]);
-  for (const kind of RARE_KINDS) {
-    const range = spec.faults?.[kind];
-    counts.push([kind, range === undefined ? 0 : whole(range)]);
-  }
+  const counts = Object.entries(spec.faults ?? {}).map(([kind, range]) => [kind, whole(range)] as const);
   const surplus = whole(spec.surplus ?? [0, 0]);
   return {
     machines: size + surplus,
     clusterSize: size,
-    sizeVaries: ['grow', 'shrink', 'resize'].some((kind) => kind in (spec.faults ?? {})),
+    sizeVaries: ['grow', 'shrink', 'resize'].some((kind) => kind in (spec.faults ?? {})) || spec.isReckless === true,
+    replaceAfterMs: random.pick(spec.replaceAfterMs ?? [100, 1000, 20_000]),
+    ledgerWrites: whole(spec.ledgerWrites ?? [0, 0]),
     startsMs: spec.startsMs ?? 100,
     faultsFromStart: spec.faultsFromStart ?? false,
     busyMs: random.between(...(spec.busyMs ?? [300, 2500])),
@@ -125,14 +116,14 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
     puts: random.pick(spec.puts ?? [0.3, 0.5, 0.7]),
     changes: random.pick(spec.changes ?? [0, 0.5, 0.8]),
     bound: random.pick(spec.bound ?? [0]),
-    faults: Object.fromEntries(counts) as Record<FaultKind, number>,
+    faults: Object.fromEntries(counts),
     latencyMs: random.pick(spec.latencyMs ?? LATENCY_MS),
     saveMs: random.pick(spec.saveMs ?? SAVE_MS),
     faultMsMax: spec.faultMsMax ?? Infinity,
     isForged: spec.isForged ?? false,
     hasOnlookers: spec.hasOnlookers ?? false,
     isReckless: spec.isReckless ?? false,
-    storage: spec.isOnDisk === true ? 'disk' : 'memory',
+    storage: spec.isInMemory === true ? 'memory' : 'disk',
     netTicktimeMs: random.pick(spec.netTicktimeMs ?? [1000, 2000, 4000]),
     skewMs: random.pick([0, 50, 5000]),
     locks: spec.locks === undefined ? null : drawLockParameters(random, spec.locks, size + surplus),
@@ -145,7 +136,7 @@ export function describeParameters(p: Parameters): string {
     ', ',
   );
   return (
-    `${p.machines} machines, ${p.operations} operations on ${p.keys} keys in ${Math.round(p.busyMs)} ms ` +
+    `${p.machines} machines, size ${p.clusterSize}, replacement after ${p.replaceAfterMs} ms, ${p.operations} operations on ${p.keys} keys in ${Math.round(p.busyMs)} ms ` +
     `(puts ${p.puts}, changes ${p.changes}, bound ${p.bound}); faults: ${faults || 'none'}; latency ${p.latencyMs.join('-')} ms, ` +
     `disk ${p.saveMs.join('-')} ms, tick time ${p.netTicktimeMs} ms, clocks off by up to ${p.skewMs} ms` +
     (p.locks === null ? '' : `; ${describeLocks(p.locks)}`)

@@ -27,6 +27,8 @@ export type BindKind = 'pid' | 'node' | 'key' | 'until';
 
 export interface PlannedFault {
   readonly atMs: number;
+  /** From `atMs` on, it waits until some machine has saved its hard state, and may strike that machine instead. */
+  readonly awaitsSave?: boolean;
   readonly kind: FaultKind;
   readonly a: number;
   readonly b: number;
@@ -61,7 +63,10 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
   const startsMs = Array.from({ length: parameters.machines }, () => random.between(0, parameters.startsMs));
   const operations = Array.from({ length: parameters.operations }, (_, i) => drawOperation(random, parameters, i));
   const drawnFaults = Object.entries(parameters.faults).flatMap(([kind, count]) =>
-    Array.from({ length: count }, () => drawFault(random, parameters, kind as FaultKind)),
+    Array.from({ length: count }, () => ({
+      ...drawFault(random, parameters, kind as FaultKind),
+      awaitsSave: spec.targetsSteps === true && random.chance(0.4),
+    })),
   );
   const { locks } = parameters;
   const drawnAsks =

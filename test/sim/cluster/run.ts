@@ -1,16 +1,19 @@
 /**
- * One run: the machines start, the cluster is founded, faults and operations happen as planned; then everything heals,
- * and everything must come to its end: every operation is answered, the members settle, what has ended is erased, and
- * the nodes stop without leaving anything behind.
+ * One run: the machines start and bootstrap a cluster, and faults and operations happen as planned. Then everything
+ * heals. Every operation must be answered, the cluster must settle, ended keys must be purged, and the nodes must stop
+ * without leaving anything behind.
  */
-import { History } from '../history.ts';
 import { decodeValue } from '../../../kv/key.ts';
 import { isLower } from '../../../kv/paxos/ballot.ts';
+import { hasMember } from '../../../kv/paxos/transfer.ts';
+import type { ClusterConfig, HardState } from '../../../kv/storage/hard-state.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { ScenarioOptions, ScenarioReport } from '../scenario.ts';
-import { Checks } from './checks.ts';
+import { Checks, type Reset } from './checks.ts';
 import { Faults } from './faults.ts';
 import { Forger } from './forger.ts';
+import { HardStates } from './hard-states.ts';
+import { Ledger } from './ledger.ts';
 import { LockWork } from './lock-work.ts';
 import { Onlookers } from './onlookers.ts';
 import { Operators } from './operators.ts';
@@ -22,12 +25,15 @@ import { World } from './world.ts';
 
 /** Virtual time within which a phase must have come to its end. */
 const PATIENCE_MS = 60_000;
-/** With slow disks: five nodes that found three buckets and take their seats one by one save about a hundred times. */
+/** On slow disks, the timeout is this many disk operations instead. */
 const SAVES_MAX = 150;
+/** How often an operator checks whether the cluster needs a reset. */
+const RESCUE_MS = 700;
 
 class Run {
   readonly world: World;
-  readonly history: History;
+  readonly hardStates: HardStates;
+  readonly ledger: Ledger;
   readonly workload: Workload;
   readonly checks: Checks;
   readonly operators: Operators;
@@ -36,26 +42,29 @@ class Run {
   readonly locks: LockWork | null;
   readonly onlookers: Onlookers | null;
   readonly #plan: Plan;
+  #isStopping = false;
 
   constructor(system: System, seed: number, plan: Plan, print: ((line: string) => void) | null) {
     this.#plan = plan;
     const world = new World(system, seed, plan.parameters, print);
     this.world = world;
-    this.history = new History();
-    this.workload = new Workload(world, this.history);
-    this.checks = new Checks(world, () => {
-      this.workload.onDataLost();
-      this.locks?.writes.onDataLost();
+    const hardStates = (this.hardStates = new HardStates(world));
+    this.workload = new Workload(world);
+    this.ledger = new Ledger(world, hardStates);
+    this.checks = new Checks(world, hardStates, {
+      onSaved: (site) => this.faults.onSaved(site),
+      onReset: (reset) => this.#onReset(reset),
     });
-    this.operators = new Operators(world, this.checks);
-    this.faults = new Faults(world, this.checks, this.operators, (site) => this.workload.onSkewed(site));
+    this.operators = new Operators(world, hardStates);
+    this.faults = new Faults(world, hardStates, this.operators, (site) => this.workload.onSkewed(site));
     this.forger = new Forger(world);
     const { locks } = plan.parameters;
     this.locks = locks === null ? null : new LockWork(world, locks, plan.faults.length === 0);
     this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
     world.hooks = {
-      onSaved: (site, record) => this.checks.onSaved(site, record),
       onEnded: (site, life) => {
+        if (plan.parameters.storage === 'memory') hardStates.loseTables(site);
+        this.operators.onLifeOver(site);
         this.workload.onLifeOver(site, life);
         this.locks?.onLifeOver(life);
         this.onlookers?.onLifeOver(life);
@@ -64,37 +73,59 @@ class Run {
     };
   }
 
-  async go(): Promise<void> {
+  async go({ staysAvailable }: Spec): Promise<void> {
     const { world, workload } = this;
     const { startsMs, parameters, faults, operations, asks } = this.#plan;
     for (const site of world.sites)
       world.clockwork.after(startsMs[site.place] ?? 0, () => site.lives === 0 && world.start(site));
-    if (!parameters.faultsFromStart) await this.#settle('the founding');
+    if (!parameters.faultsFromStart) await this.#settle('the bootstrap');
     for (const fault of faults) this.faults.plan(fault);
     for (const operation of operations) workload.plan(operation);
     for (const ask of asks) this.locks?.plan(ask);
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
+    this.ledger.begin();
+    if (parameters.isReckless || parameters.sizeVaries) this.#rescue();
     this.onlookers?.begin(world.nowMs + parameters.busyMs);
     await world.run(world.nowMs + parameters.busyMs, () => this.#check());
-    if (faults.some(({ kind }) => kind === 'loss')) await this.#serves();
+    if (staysAvailable) await this.#serves();
     this.faults.heal();
+    this.ledger.heal();
     await this.#answers();
     await this.#settle('healing');
     workload.endOwners();
     workload.readEverything();
+    this.ledger.readEverything();
     this.onlookers?.readEverything();
     await this.#answers();
     await this.#until(
       () => this.#leftBehind().length === 0,
       () => `not erased and forgotten: ${this.#leftBehind().join(', ')}`,
     );
-    this.history.finish();
+    workload.finish();
     this.locks?.finish();
     await this.onlookers?.finish();
     await this.#stop();
   }
 
-  /** When those who stop have gone, all others are answered. */
+  #onReset(reset: Reset): void {
+    if (reset === 'forced') this.workload.onForced();
+    else this.workload.onDataLost();
+    this.ledger.onDataLost();
+    this.locks?.writes.onDataLost();
+  }
+
+  /** Resets the cluster only if the injected losses have left no other way. Any other blocked cluster fails the run. */
+  #rescue(): void {
+    const { world, hardStates, operators } = this;
+    world.clockwork.after(RESCUE_MS, () => this.#rescue());
+    if (this.#isStopping || operators.isForcing || !hardStates.isBeyondRepair()) return;
+    const config = hardStates.newest as ClusterConfig;
+    const hasData = ({ id, syncedEpoch }: HardState): boolean => syncedEpoch > 0 && hasMember(config, id);
+    // A memory cluster restarts empty by itself when no member has data.
+    if (world.parameters.storage === 'disk' || hardStates.actual().some(hasData)) operators.forceReset();
+  }
+
+  /** The nodes that are still running answer every read. */
   async #serves(): Promise<void> {
     const { world, workload } = this;
     await this.#until(
@@ -118,7 +149,7 @@ class Run {
 
   #answers(): Promise<void> {
     return this.#until(
-      () => [this.workload, this.operators, this.locks, this.onlookers].every((part) => !part?.openCount),
+      () => [this.workload, this.ledger, this.operators, this.locks, this.onlookers].every((part) => !part?.openCount),
       () =>
         `without an end: ${this.workload.describeOpen()}${this.locks?.describeOpen() ?? ''}, ` +
         `${this.operators.openCount} requests\n${this.checks.describeUnsettled()}`,
@@ -135,18 +166,19 @@ class Run {
   }
 
   #check(): boolean {
-    this.checks.votes();
+    this.checks.check();
+    this.ledger.check();
     this.locks?.look();
     return false;
   }
 
   /** Keys of which something is still in a table although they ended, or were erased, or never came to be. */
   #leftBehind(): readonly string[] {
-    if (this.locks !== null) return this.locks.leftBehind();
     const ended = this.workload.ended();
     const newest = new Map<Key, { readonly entry: Entry; readonly name: string }>();
     for (const site of this.world.sites) {
-      for (const [key, entry] of this.world.bucketOf(site)?.table.core?.keys ?? []) {
+      const acceptor = this.world.tableOf(site);
+      for (const [key, entry] of acceptor?.active === true ? acceptor.keys : []) {
         const known = newest.get(key)?.entry;
         // classic dominates; a member that missed the newest acceptance holds something void
         const isNewer =
@@ -154,15 +186,17 @@ class Run {
         if (isNewer) newest.set(key, { entry, name: site.name });
       }
     }
-    return [...newest].flatMap(([key, { entry, name }]) => {
+    const keys = [...newest].flatMap(([key, { entry, name }]) => {
       const creator = entry.cell?.live === true ? ((decodeValue(entry.cell.value) as number[])[0] as number) : null;
       if (creator !== null && !ended.has(creator)) return [];
       return [`${key.slice(-2)}: ${creator === null ? 'a trace' : `the value of ${creator}`} on ${name}`];
     });
+    return [...keys, ...(this.locks?.leftBehind() ?? [])];
   }
 
   async #stop(): Promise<void> {
     const { world } = this;
+    this.#isStopping = true;
     const stopping = world.sites.map((site) => ({ site, life: site.life, node: site.quorate?.node }));
     for (const { site } of stopping) world.stop(site).catch((error: unknown) => world.fail(error as Error));
     await this.#until(
@@ -187,15 +221,16 @@ export async function runCluster(
   const run = new Run(system, seed, plan, print);
   let violation: string | null = null;
   try {
-    await run.go();
+    await run.go(spec);
   } catch (error) {
     violation = violationOf(error);
   }
-  const { world, workload, faults, forger, checks, operators, locks, onlookers } = run;
+  const { world, workload, ledger, faults, forger, checks, operators, locks, onlookers } = run;
   world.end();
   const { events, digest } = world.journal;
   const counts = {
     ...workload.counts,
+    ...ledger.counts,
     ...faults.counts,
     ...forger.counts,
     ...checks.counts,

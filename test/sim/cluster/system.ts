@@ -14,34 +14,27 @@ import type * as ScriptsModule from '../../../kv/bucket/redis/scripts.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/locks/messages.ts';
 import type * as LockTimesModule from '../../../kv/locks/times.ts';
+import type * as ReplicaModule from '../../../kv/storage/replica.ts';
 import type * as ExitModule from '../../../runtime/term/exit-reason.ts';
 import { repositoryRoot } from '../../tooling/repository.ts';
 import { replaceOnce } from '../replace.ts';
 
-export type { BootRecord } from '../../../kv/cluster/record/record.ts';
-export type { Hold, Quorate, QuorateOptions, RecordStorage } from '../../../kv/index.ts';
-export type { Config, Entry, Key } from '../../../kv/paxos/messages.ts';
-export type { Env, TimerHandle } from '../../../runtime/env.ts';
+export type { Hold, Quorate, QuorateOptions } from '../../../kv/index.ts';
+export type { Entry, Key } from '../../../kv/paxos/messages.ts';
 export type { Pid } from '../../../runtime/term/pid.ts';
 export type { Self } from '../../../runtime/process/self.ts';
 export type { BucketContext } from '../../../kv/bucket/context.ts';
-export type {
-  Address,
-  CloseReason,
-  Connection,
-  ConnectionEvents,
-  Transport,
-} from '../../../runtime/transport/transport.ts';
 
 export type System = Pick<
   typeof KvModule,
-  'startQuorate' | 'PaxosKV' | 'CASPaxos' | 'Register' | 'Cluster' | 'Paxtor' | 'DEFAULT_BUCKET' | 'redis'
+  'startQuorate' | 'PaxosKV' | 'CASPaxos' | 'Register' | 'Cluster' | 'Bucket' | 'Paxtor' | 'DEFAULT_BUCKET' | 'redis'
 > &
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof LocalModule, 'localBucket'> &
   Pick<typeof WireModule, 'pushReply' | 'replyTerm'> &
   Pick<typeof LockMessagesModule, 'LOCK_BUCKET' | 'LOCK_SERVER'> &
   Pick<typeof LockTimesModule, 'leastTakeoverMs'> &
+  Pick<typeof ReplicaModule, 'storageAt'> &
   Pick<typeof ExitModule, 'Exit'>;
 
 export interface ModuleReplacement {
@@ -58,6 +51,7 @@ const MODULES = [
   'kv/bucket/wire',
   'kv/locks/messages',
   'kv/locks/times',
+  'kv/storage/replica',
   'runtime/term/exit-reason',
 ] as const;
 const PARTS = ['runtime', 'supervisors', 'kv'] as const;

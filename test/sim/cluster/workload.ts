@@ -4,7 +4,7 @@
  * possible.
  */
 import { Violation } from '../invariants.ts';
-import type { History } from '../history.ts';
+import { History } from '../history.ts';
 import type { HistoryOperation } from '../linearizable.ts';
 import type { PlannedOperation } from './plan.ts';
 import type { Life } from '../../../kv/testing/life.ts';
@@ -30,6 +30,7 @@ interface Called {
   readonly operation: HistoryOperation;
   readonly key: string;
   readonly life: Life;
+  readonly history: History;
 }
 
 type Answer =
@@ -39,16 +40,17 @@ type Answer =
 export class Workload {
   readonly counts = { answered: 0, unknown: 0, noQuorum: 0, lost: 0, erasable: 0 };
   readonly #world: World;
-  readonly #history: History;
+  #history: History = new History();
+  /** Each force reset begins a new history with new keys. */
+  #keyPrefix = 'k';
   readonly #open: Set<Called> = new Set();
   readonly #bindings: Binding[] = [];
   readonly #owners: { readonly pid: Pid; readonly life: Life; readonly quorate: Quorate }[] = [];
   #planned = 0;
   #ids = 1_000_000;
 
-  constructor(world: World, history: History) {
+  constructor(world: World) {
     this.#world = world;
-    this.#history = history;
   }
 
   plan(operation: PlannedOperation): void {
@@ -68,10 +70,6 @@ export class Workload {
     return [...this.#open]
       .map(({ operation, key, life }) => `${operation.kind} ${operation.id} of ${key} on ${life.machine.name}`)
       .join(', ');
-  }
-
-  get owners(): number {
-    return this.#owners.filter(({ life }) => !life.isOver).length;
   }
 
   /** A get of every key on every machine that runs. */
@@ -127,22 +125,34 @@ export class Workload {
     for (const binding of this.#bindings) if (binding.until !== null) this.#awaitUntil(binding, site);
   }
 
-  /** All members of the bucket had lost their state: whatever was there is gone. */
+  /** The cluster restarts empty. */
   onDataLost(): void {
     for (let key = 0; key < this.#world.parameters.keys; key++)
-      this.#history.answer(this.#history.call(`k${key}`, -1, 'lost'), null);
+      this.#history.answer(this.#history.call(`${this.#keyPrefix}${key}`, -1, 'lost'), null);
+  }
+
+  /** The earlier keys may have any of their earlier values from now on, so later answers about them are not judged. */
+  onForced(): void {
+    this.finish();
+    this.#history = new History();
+    this.#keyPrefix += 'k';
+  }
+
+  finish(): void {
+    this.#history.finish();
   }
 
   #call(planned: PlannedOperation): void {
     const site = this.#world.sites[planned.place] as Site;
     const { life, quorate } = site;
     if (life === null || quorate === null || life.isFrozen) return;
-    const key = `k${planned.key}`;
+    const key = `${this.#keyPrefix}${planned.key}`;
     // every other key is write-once: what would change it reads it
     const isRegister = planned.key % 2 === 0;
     const { id } = planned;
     const kind = isRegister || planned.kind === 'put' ? planned.kind : 'get';
-    const called: Called = { operation: this.#history.call(key, id, kind === 'get' ? 'read' : kind), key, life };
+    const history = this.#history;
+    const called: Called = { operation: history.call(key, id, kind === 'get' ? 'read' : kind), key, life, history };
     this.#open.add(called);
     this.#world.note(site.place, `${kind} ${id}`, key);
     const { timeoutMs } = planned;
@@ -177,16 +187,16 @@ export class Workload {
   }
 
   #onAnswer(called: Called, answer: Answer): void {
-    const { operation, life } = called;
+    const { operation, life, history } = called;
     if (life.isOver || !this.#open.delete(called)) return;
     this.#world.note(life.machine.place, `answer ${operation.id}`, JSON.stringify(answer));
     if (answer.ok) {
       this.counts.answered += 1;
-      return this.#history.answer(operation, answer.value as number[] | null);
+      return history.answer(operation, answer.value as number[] | null);
     }
     if (answer.error === 'not_found') {
       this.counts.answered += 1;
-      return this.#history.answer(operation, null);
+      return history.answer(operation, null);
     }
     if (answer.error === 'invalid_value' || answer.error === 'write_once')
       return this.#world.fail(new Violation(`a valid operation was refused: ${answer.message ?? ''}`));
@@ -205,14 +215,14 @@ export class Workload {
     this.#onFailure(called, error.outcome, error);
   }
 
-  #onFailure({ operation, key }: Called, outcome: string | undefined, error: unknown): void {
+  #onFailure({ operation, key, history }: Called, outcome: string | undefined, error: unknown): void {
     switch (outcome) {
       case 'not-applied':
         this.counts.noQuorum += 1;
-        return this.#history.withdraw(key, operation);
+        return history.withdraw(key, operation);
       case 'applied':
         this.counts.answered += 1;
-        return this.#history.answer(operation, undefined);
+        return history.answer(operation, undefined);
       case 'unknown':
         this.counts.unknown += 1;
         return;
@@ -244,7 +254,7 @@ export class Workload {
     return {
       ...(is('pid') ? { pid: this.#spawnOwner(planned, life, quorate, binding) } : {}),
       ...(is('node') ? { node: site.name } : {}),
-      ...(is('key') ? { key: `k${planned.otherKey}` } : {}),
+      ...(is('key') ? { key: `${this.#keyPrefix}${planned.otherKey}` } : {}),
       ...(is('until') ? { until } : {}),
     };
   }

@@ -2,6 +2,8 @@
  * The cluster of a run: machines as the seed has drawn them. What happens to them is planned in `faults.ts`, what is
  * asked of them in `workload.ts`, and what must hold is in `checks.ts`.
  */
+import type { Storage } from '../../../kv/storage/storage.ts';
+import type { StoredAcceptor } from '../../../kv/storage/table.ts';
 import type { Machine } from '../../../kv/testing/life.ts';
 import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
 import type { LockParameters } from './lock-plan.ts';
@@ -16,6 +18,8 @@ const CLOCK_ERROR = 0.01;
 export class World extends SimulatedWorld {
   readonly system: System;
   readonly parameters: Parameters;
+  /** The machines that have lost their data directory. They must not bootstrap a second cluster. */
+  readonly wiped: Set<Site> = new Set();
 
   constructor(system: System, seed: number, parameters: Parameters, print: ((line: string) => void) | null) {
     const { latencyMs, saveMs, locks } = parameters;
@@ -29,10 +33,19 @@ export class World extends SimulatedWorld {
     }
   }
 
-  protected override optionsOf(_site: Site): QuorateOptions {
-    const { clusterSize, netTicktimeMs, storage, locks } = this.parameters;
+  protected override optionsOf(site: Site): QuorateOptions {
+    const { clusterSize, netTicktimeMs, storage, replaceAfterMs, locks } = this.parameters;
     const times = locks === null ? null : { ...locks.times, takeoverMs: this.system.leastTakeoverMs(locks.times) };
-    return { clusterSize, netTicktimeMs, storage, locks: times ?? false, globalNames: times === null };
+    const bootstrap = this.wiped.has(site) ? 'join' : 'new';
+    return {
+      clusterSize,
+      netTicktimeMs,
+      storage,
+      replaceAfterMs,
+      bootstrap,
+      locks: times ?? false,
+      globalNames: times === null,
+    };
   }
 
   /** The one that the scenario is about. */
@@ -40,18 +53,22 @@ export class World extends SimulatedWorld {
     return this.parameters.locks === null ? this.system.DEFAULT_BUCKET : this.system.LOCK_BUCKET;
   }
 
-  /** The tables of a bucket on a machine, when it runs there. */
+  /** The processes of a bucket on a machine, if it runs there. */
   bucketOf(site: Site, bucket: string = this.system.DEFAULT_BUCKET): BucketContext | undefined {
     return site.quorate === null ? undefined : this.system.localBucket(site.quorate.node.scheduler, bucket);
+  }
+
+  storageOf({ quorate }: Site): Storage | null {
+    return quorate && this.system.storageAt(quorate.node.scheduler);
+  }
+
+  tableOf(site: Site, bucket: string = this.system.DEFAULT_BUCKET): StoredAcceptor | undefined {
+    return this.storageOf(site)?.tables.get(bucket)?.acceptor;
   }
 
   /** What the clock of a machine shows, before it is cut to whole milliseconds. */
   systemTimeOf(site: Site): number {
     return this.clockwork.epochMs + this.nowMs * site.rate + site.skewMs;
-  }
-
-  isUp(site: Site): boolean {
-    return site.quorate !== null;
   }
 }
 

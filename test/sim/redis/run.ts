@@ -5,15 +5,14 @@
 import { readHeld } from '../../../kv/bucket/redis/merging.ts';
 import { OWN } from '../../../kv/bucket/redis/scripts.ts';
 import { streamOf } from '../../../kv/testing/random.ts';
-import { Checks } from '../cluster/checks.ts';
 import { Faults } from '../cluster/faults.ts';
+import { HardStates } from '../cluster/hard-states.ts';
 import { Onlookers } from '../cluster/onlookers.ts';
 import { Operators } from '../cluster/operators.ts';
 import { describeParameters, type Spec } from '../cluster/parameters.ts';
 import { drawPlan, knobsOf, type Plan } from '../cluster/plan.ts';
 import type { System } from '../cluster/system.ts';
 import { Workload } from '../cluster/workload.ts';
-import { History } from '../history.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { Knobs, ScenarioOptions, ScenarioReport } from '../scenario.ts';
 import { Blows, drawBlows, type Blow, type BlowKind } from './blows.ts';
@@ -52,7 +51,6 @@ export function redisKnobs(seed: number, spec: RedisSpec): Knobs {
 
 class Run {
   readonly world: RedisWorld;
-  readonly history: History = new History();
   readonly workload: Workload;
   readonly members: Members;
   readonly faults: Faults;
@@ -65,13 +63,15 @@ class Run {
     this.world = world;
     this.#plan = plan;
     this.#mayStop = mayStop;
-    this.workload = new Workload(world, this.history);
+    this.workload = new Workload(world);
     this.members = new Members(world, () => {
       if (!mayStop) world.fail(new Violation('the bucket begins anew, and need not have lost anything'));
       this.workload.onDataLost();
     });
-    const checks = new Checks(world, () => undefined);
-    this.faults = new Faults(world, checks, new Operators(world, checks), (site) => this.workload.onSkewed(site));
+    const hardStates = new HardStates(world);
+    this.faults = new Faults(world, hardStates, new Operators(world, hardStates), (site) =>
+      this.workload.onSkewed(site),
+    );
     this.blows = new Blows(world, this.members, mayStop);
     this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
     world.hooks.onEnded = (site, life) => {
@@ -93,7 +93,7 @@ class Run {
     this.faults.heal();
     await this.#answers();
     await world.run(world.nowMs + CALM_MS, () => this.#isSettled());
-    if (!this.#isSettled() && this.#mayStop) return this.history.finish();
+    if (!this.#isSettled() && this.#mayStop) return workload.finish();
     await this.#until(() => this.#isSettled(), 'the servers do not all vote');
     const advice = world.errors.find((line) => /(?<!it is )empty/.test(line));
     if (advice !== undefined && !blows.some(({ kind }) => kind === 'replace' || kind === 'misname') && !this.#mayStop)
@@ -101,7 +101,7 @@ class Run {
     workload.readEverything();
     this.onlookers?.readEverything();
     await this.#answers();
-    this.history.finish();
+    workload.finish();
     await this.onlookers?.finish();
     await this.#until(() => this.#isSettled() && this.#leftBehind().length === 0, 'not erased and forgotten');
     const before = members.counts.configurations;

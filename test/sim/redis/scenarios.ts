@@ -1,5 +1,5 @@
 /** The simulations of buckets in Redis, by what happens to the servers. */
-import { loadSmall } from '../cluster/scenarios.ts';
+import { loadFor } from '../cluster/scenarios.ts';
 import type { Scenario } from '../scenario.ts';
 import { redisKnobs, runRedis, type RedisSpec } from './run.ts';
 
@@ -18,7 +18,7 @@ function createScenario(name: string, about: string, given: RedisSpec): Scenario
     name: `redis/${name}`,
     about,
     oneIn: 8,
-    run: async (seed, options) => runRedis(await loadSmall(options.off), spec, seed, options),
+    run: async (seed, options) => runRedis(await loadFor(options.off, true), spec, seed, options),
     knobs: (seed) => redisKnobs(seed, spec),
   };
 }

@@ -1,4 +1,4 @@
-/** Members change while each save of a boot record takes longer than a holder may go unheard. */
+/** A member restarts or is replaced while each disk operation takes about 50 ms, and other nodes hold locks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LOCK_TIMES } from '../../kv/locks/times.ts';
@@ -13,9 +13,9 @@ class WithLocks extends World {
   }
 }
 
-for (const clients of [0, 1]) {
-  test(`the restart of a member costs no other node its lock, with ${clients} clients`, async () => {
-    const drawn = drawParameters(new Random(1), { sizes: [3], surplus: [clients, clients], saveMs: [[800, 1000]] });
+for (const nonVoters of [0, 1]) {
+  test(`the restart of a member costs no other node its lock, with ${nonVoters} non-voting nodes`, async () => {
+    const drawn = drawParameters(new Random(1), { sizes: [3], surplus: [nonVoters, nonVoters], saveMs: [[160, 200]] });
     const system = await loadSystem();
     const world = new WithLocks(system, 1, { ...drawn, latencyMs: [1, 5], netTicktimeMs: 5000 }, null);
     const step = (sites: readonly Site[], act: (site: Site) => unknown): Promise<unknown> => {
@@ -31,11 +31,9 @@ for (const clients of [0, 1]) {
         await self.receive();
       }),
     );
-    const epoch = (): number => world.bucketOf(others[0] as Site, system.LOCK_BUCKET)?.acceptor?.core.epoch ?? 0;
-    const before = epoch();
     await step(first, (site) => world.stop(site));
     await step(first, (site) => world.start(site));
-    assert.ok(epoch() > before);
+    assert.equal(world.sites[1]?.quorate?.status?.configuration?.epoch, 1 + nonVoters);
     assert.deepEqual(
       signals.map(({ aborted }) => aborted),
       others.map(() => false),
