@@ -3,7 +3,7 @@
  * is in transfer-client.ts.
  */
 import { sameMember } from '../paxos/quorum.ts';
-import { isReset, selectSources } from '../paxos/transfer.ts';
+import { isReset, selectSources, transferQuorum } from '../paxos/transfer.ts';
 import { withoutTables } from '../storage/hard-state.ts';
 import type { NodeStatus } from './messages.ts';
 import type { Roster } from './roster.ts';
@@ -27,8 +27,9 @@ export function driveTransfer(state: State, context: Context): void {
     state.transfer = null;
     context.effects.push({ kind: 'cancelTransfer' });
   }
-  if (state.transfer === null && !state.isOpening && context.nowMs >= state.backoffs.transfer.retryAtMs)
-    beginTransfer(state, roster, context);
+  if (state.transfer !== null || state.isOpening) return;
+  if (hasUselessDamage(state, roster)) discardTables(state, context);
+  else if (context.nowMs >= state.backoffs.transfer.retryAtMs) beginTransfer(state, roster, context);
 }
 
 export function onTransferEvent(state: State, event: TransferEvent, context: Context): void {
@@ -60,7 +61,18 @@ const isJoining = (state: State): boolean => ownProposal(state)?.copiesFirst ===
 
 const isBehind = (state: State, roster: Roster): boolean => roster.standingOf(state.hard) === 'behind';
 
-function beginTransfer(state: State, roster: Roster, { effects }: Context): void {
+/** A former member would report its damaged tables forever, although the cluster no longer needs them repaired. */
+function hasUselessDamage({ trouble, hard }: State, roster: Roster): boolean {
+  if (trouble?.kind !== 'damaged' || roster.standingOf(hard) !== null) return false;
+  return roster.nodesThatAre('complete').length >= transferQuorum(roster.config);
+}
+
+function discardTables(state: State, { effects }: Context): void {
+  Object.assign(state, { hard: withoutTables(state.hard), isOpening: true });
+  effects.push({ kind: 'openTables' });
+}
+
+function beginTransfer(state: State, roster: Roster, context: Context): void {
   const { config } = roster;
   const joins = isJoining(state);
   if (!joins && !isBehind(state, roster)) return;
@@ -71,14 +83,12 @@ function beginTransfer(state: State, roster: Roster, { effects }: Context): void
   if (sources === null) return;
   // Keys may have been purged without this node while it was not a member. Its old entries would bring them back.
   const mustBeEmpty = joins || (state.hard.syncedEpoch === 0 && !isReset(config));
-  if (mustBeEmpty && (state.hard.syncedEpoch > 0 || state.hasPartialCopy || state.trouble !== null)) {
-    Object.assign(state, { hard: withoutTables(state.hard), isOpening: true });
-    return void effects.push({ kind: 'openTables' });
-  }
+  if (mustBeEmpty && (state.hard.syncedEpoch > 0 || state.hasPartialCopy || state.trouble !== null))
+    return discardTables(state, context);
   const id = ++state.transfersStarted;
   state.transfer = { id, phase: joins ? 'bulk' : 'sealed', epoch: config.epoch, sources, copiedKeys: 0 };
   state.hasPartialCopy = true;
-  effects.push({ kind: 'startTransfer', transfer: { ...state.transfer }, config });
+  context.effects.push({ kind: 'startTransfer', transfer: { ...state.transfer }, config });
 }
 
 /** Nodes that are shutting down come last. */
