@@ -1,7 +1,4 @@
-/**
- * The nodes of a run, each an OS process with clients in it. A node that was stopped or killed counts as down until it
- * reports that it waits for nothing. All processes, files and links are gone after `end`.
- */
+/** The nodes of a run, each an OS process with clients in it. `end` removes all processes, files and links. */
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,10 +10,10 @@ import type { Network } from './network.ts';
 import type { Command, NodeOptions } from './node-program.ts';
 
 const PROGRAM = new URL('./node-program.js', import.meta.url);
-const STOP_PATIENCE_MS = 60_000;
-/** Agreed changes wait for a quorum, which other faults may take away for a while. */
-const AGREED_PATIENCE_MS = 60_000;
-const START_PATIENCE_MS = 120_000;
+const STOP_TIMEOUT_MS = 60_000;
+/** A resize waits for a quorum, which other faults may take away for a while. */
+const RESIZE_TIMEOUT_MS = 60_000;
+const START_TIMEOUT_MS = 120_000;
 const RESIZE_TRY_MS = 5_000;
 
 export interface ClusterSettings {
@@ -24,12 +21,6 @@ export interface ClusterSettings {
   readonly tuning: NodeOptions['tuning'];
   readonly load: Omit<LoadOptions, 'prefix' | 'seed'>;
   readonly seed: number;
-}
-
-interface Look {
-  readonly isSeated: boolean;
-  readonly connected: number;
-  readonly waits: string;
 }
 
 interface Member {
@@ -40,8 +31,6 @@ interface Member {
   isPaused: boolean;
   /** It belongs to the cluster; one more is kept for when that grows. */
   isPart: boolean;
-  /** It is up and waits for nothing: it has all that was decided. */
-  isSeated: boolean;
   /** It is being started, or is meant to end. */
   isBusy: boolean;
 }
@@ -68,7 +57,6 @@ export class FaultCluster {
       starts: 0,
       isPaused: false,
       isPart: index < settings.nodes,
-      isSeated: false,
       isBusy: true,
     }));
   }
@@ -96,12 +84,6 @@ export class FaultCluster {
   /** The one that comes when the cluster grows. */
   get spare(): number {
     return this.#settings.nodes + 1;
-  }
-
-  /** Whether a majority stays up when this node goes down, so that the store has to remain available. */
-  mayGoDown(victim: number): boolean {
-    const down = this.#parts.filter(({ number, isSeated }) => number === victim || !isSeated).length;
-    return down <= Math.floor((this.#parts.length - 1) / 2);
   }
 
   async start(number: number): Promise<void> {
@@ -133,22 +115,18 @@ export class FaultCluster {
   }
 
   async kill(number: number): Promise<void> {
-    const member = this.#member(number);
-    Object.assign(member, { isBusy: true, isSeated: false });
+    this.#member(number).isBusy = true;
     await this.#program(number).kill();
   }
 
-  /** In order; killed when that takes too long, since a quorum may be missing. Returns how it ended. */
-  async stop(number: number, patienceMs: number = STOP_PATIENCE_MS): Promise<'stopped' | 'killed'> {
-    const member = this.#member(number);
+  /** Shuts the node down gracefully, and kills it if that takes too long. */
+  async stop(number: number): Promise<void> {
     const program = this.#program(number);
-    Object.assign(member, { isBusy: true, isSeated: false });
+    this.#member(number).isBusy = true;
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<'late'>((resolve) => (timer = setTimeout(resolve, patienceMs, 'late')));
-    const how = await Promise.race([program.ask('stop').then(() => 'stopped' as const), late]);
+    await Promise.race([program.ask('stop'), new Promise((resolve) => (timer = setTimeout(resolve, STOP_TIMEOUT_MS)))]);
     clearTimeout(timer);
     await program.kill();
-    return how === 'late' ? 'killed' : 'stopped';
   }
 
   pause(number: number): void {
@@ -161,26 +139,19 @@ export class FaultCluster {
     this.#program(number).signal('SIGCONT');
   }
 
-  /** Looks whether the node has all that was decided; remembers that it has. */
-  async look(number: number): Promise<Look> {
-    const member = this.#member(number);
-    const { program } = member;
-    if (program === null || member.isPaused)
-      return { isSeated: false, connected: 0, waits: `${member.name} does not run` };
+  /** Why the node does not work with all the others yet, or null. */
+  async #problemOf({ name, program }: Member): Promise<string | null> {
+    if (program === null) return `${name} is not running`;
     const [status, isUp] = (await Promise.all([program.ask('status'), program.ask('isUp')])) as [
       ClusterStatus,
       boolean,
     ];
-    const isSeated = isUp && status.hasQuorum && status.waits.length === 0;
-    if (member.program === program && !member.isBusy && isSeated) member.isSeated = true;
-    return {
-      isSeated,
-      connected: status.connected,
-      waits: `${member.name}: up ${isUp}, connected ${status.connected}, waits: ${status.waits.join('; ')}`,
-    };
+    const { hasQuorum, connected, waits } = status;
+    if (isUp && hasQuorum && waits.length === 0 && connected === this.#parts.length) return null;
+    return `${name}: up ${isUp}, connected ${connected}, waits: ${waits.join('; ')}`;
   }
 
-  /** A seat more, and the node that fills it. */
+  /** Adds a vote, and starts the node that takes it. */
   async grow(): Promise<void> {
     const member = this.#member(this.spare);
     this.isResizing = true;
@@ -190,10 +161,10 @@ export class FaultCluster {
     await this.load(member.number);
   }
 
-  /** That node leaves in order, and then its seat goes. */
+  /** Stops the added node, and removes its vote. */
   async shrink(): Promise<void> {
     const member = this.#member(this.spare);
-    await this.stop(member.number, AGREED_PATIENCE_MS);
+    await this.stop(member.number);
     member.isPart = false;
     await this.#resize(this.#parts.length);
     this.isResizing = false;
@@ -203,8 +174,8 @@ export class FaultCluster {
   async #started(name: string, program: NodeProgram<Command>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_resolve, reject) => {
-      const fail = (): void => reject(deadlineExceeded(START_PATIENCE_MS, `${name} to start: ${program.stderr}`));
-      timer = setTimeout(fail, START_PATIENCE_MS);
+      const fail = (): void => reject(deadlineExceeded(START_TIMEOUT_MS, `${name} to start: ${program.stderr}`));
+      timer = setTimeout(fail, START_TIMEOUT_MS);
     });
     try {
       return Number(await Promise.race([program.started(), late]));
@@ -215,7 +186,7 @@ export class FaultCluster {
 
   /** Asks one node after the other, for any of them may be paused, cut off or away. */
   async #resize(size: number): Promise<void> {
-    const deadline = performance.now() + AGREED_PATIENCE_MS;
+    const deadline = performance.now() + RESIZE_TIMEOUT_MS;
     for (let attempt = 0; ; attempt++) {
       const running = this.running.filter((number) => number !== this.spare);
       const number = running[attempt % Math.max(1, running.length)];
@@ -237,11 +208,9 @@ export class FaultCluster {
   async settle(timeoutMs: number): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const looks = await Promise.all(this.#parts.map(({ number }) => this.look(number)));
-      if (looks.every(({ isSeated, connected }) => isSeated && connected === this.#parts.length)) return;
-      if (performance.now() > deadline) {
-        throw new Error(`after ${timeoutMs} ms nothing is broken, but: ${looks.map(({ waits }) => waits).join(' | ')}`);
-      }
+      const problems = (await Promise.all(this.#parts.map((member) => this.#problemOf(member)))).filter(Boolean);
+      if (problems.length === 0) return;
+      if (performance.now() > deadline) throw new Error(`not settled after ${timeoutMs} ms: ${problems.join(' | ')}`);
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }
@@ -292,7 +261,7 @@ export class FaultCluster {
     if (!member.isBusy)
       this.crashes.push(`${member.name} ended by itself (${program.exit}): ${program.stderr.slice(-2000)}`);
     if (member.program !== program) return;
-    Object.assign(member, { program: null, isSeated: false, isPaused: false });
+    Object.assign(member, { program: null, isPaused: false });
     this.#network.moved(member.number, null);
   }
 

@@ -1,7 +1,6 @@
 /**
- * What goes wrong, drawn from the seed while the run goes on. Never more than the store promises to survive: as many
- * nodes may have forgotten at once as a minority is; one of those may be killed again, also while it recovers. Nodes
- * that are paused or cut off have forgotten nothing, so any number of them may be.
+ * The faults, drawn from the seed during the run. Any number of nodes may be killed, stopped, paused or partitioned at
+ * once, also while they recover, and the store must lose nothing.
  */
 import type { Random } from '../../kv/testing/random.ts';
 import type { FaultCluster } from './cluster.ts';
@@ -36,43 +35,41 @@ export function drawFault(
   const durationMs = random.between(least, most);
   const { running } = cluster;
   if (running.length === 0) return null;
-  const victim = random.pick(running);
   switch (kind) {
     case 'kill':
-    case 'restart':
-      // the node that leaves again by itself is not started again by somebody else
-      if (victim === cluster.spare || !cluster.mayGoDown(victim)) return null;
-      return { kind, durationMs, ...(kind === 'kill' ? kill(cluster, victim) : restart(cluster, victim)) };
+    case 'restart': {
+      // The resize fault starts and stops the spare node itself.
+      const victims = someOf(
+        random,
+        running.filter((number) => number !== cluster.spare),
+      );
+      return victims.length === 0 ? null : { kind, durationMs, ...restart(cluster, victims, kind === 'kill') };
+    }
     case 'stop':
-      return { kind, durationMs, ...pause(cluster, victim) };
+      return { kind, durationMs, ...pause(cluster, random.pick(running)) };
     case 'resize':
-      if (cluster.isResizing || !cluster.mayGoDown(cluster.spare)) return null;
-      return { kind, durationMs, ...resize(cluster) };
+      return cluster.isResizing ? null : { kind, durationMs, ...resize(cluster) };
     case 'link':
     case 'netns':
       return { kind, durationMs, ...network.draw(random, cluster.numbers) };
   }
 }
 
-function kill(cluster: FaultCluster, victim: number): Breakage {
-  return {
-    text: `SIGKILL of ${victim}`,
-    begin: () => cluster.kill(victim),
-    end: () => startAgain(cluster, victim),
-  };
+/** From one to all of the nodes. Each count is equally likely. */
+function someOf(random: Random, numbers: readonly number[]): number[] {
+  const chosen = [...numbers];
+  for (let spared = random.below(numbers.length); spared > 0; spared--) chosen.splice(random.below(chosen.length), 1);
+  return chosen;
 }
 
-function restart(cluster: FaultCluster, victim: number): Breakage {
+function restart(cluster: FaultCluster, victims: readonly number[], isKill: boolean): Breakage {
+  const forAll = async (action: (victim: number) => Promise<void>): Promise<void> =>
+    void (await Promise.all(victims.map(action)));
   return {
-    text: `stop and start of ${victim}`,
-    begin: async () => void (await cluster.stop(victim)),
-    end: () => startAgain(cluster, victim),
+    text: `${isKill ? 'SIGKILL' : 'graceful shutdown'} of ${victims.join(', ')}`,
+    begin: () => forAll((victim) => (isKill ? cluster.kill(victim) : cluster.stop(victim))),
+    end: () => forAll((victim) => cluster.start(victim).then(() => cluster.load(victim))),
   };
-}
-
-async function startAgain(cluster: FaultCluster, victim: number): Promise<void> {
-  await cluster.start(victim);
-  await cluster.load(victim);
 }
 
 function resize(cluster: FaultCluster): Breakage {

@@ -18,7 +18,7 @@ export interface RunOptions {
   readonly seed: number;
   readonly nodes: number;
   readonly durationMs: number;
-  /** So much longer at most, while a kind has not come: on a busy machine the next node may be killed only late. */
+  /** The run continues for at most this long while some kind of fault has not occurred yet. */
   readonly overtimeMs?: number;
   readonly faults: readonly FaultKind[];
   readonly clients: number;
@@ -53,7 +53,6 @@ const READY_MS = 120_000;
 const SETTLE_MS = 60_000;
 const AT_ONCE_MAX = 2;
 const GAP_MS: readonly [number, number] = [100, 1_500];
-const LOOK_MS = 200;
 /** The load goes on for so long after everything was mended. */
 const AFTERWARDS_MS = 1_000;
 
@@ -123,9 +122,8 @@ class Run {
     const { signal, durationMs, overtimeMs = 0, faults } = this.#options;
     const due = performance.now() + durationMs;
     const deadline = (): number => (faults.every((kind) => kind in this.#counts) ? due : due + overtimeMs);
-    const looking = this.#keepLooking();
     while (performance.now() < deadline() && !signal.aborted && this.#cluster.crashes.length === 0) {
-      await this.#pause(this.#random.between(...GAP_MS), [signal]);
+      await this.#pause(this.#random.between(...GAP_MS), signal);
       if (this.#active.size >= AT_ONCE_MAX || faults.length === 0) continue;
       const fault = drawFault(this.#random, this.#seldomest(faults), this.#cluster, this.#network);
       if (fault === null) continue;
@@ -136,7 +134,6 @@ class Run {
     }
     this.#ending.abort();
     await Promise.all(this.#active);
-    await looking;
   }
 
   /** The kinds that came least often so far; now and then all, for those may be impossible now. */
@@ -151,20 +148,10 @@ class Run {
     this.#tell(`${fault.text} for ${fault.durationMs.toFixed(0)} ms`);
     const from = now();
     await fault.begin();
-    await this.#pause(fault.durationMs, [this.#ending.signal]);
+    await this.#pause(fault.durationMs, this.#ending.signal);
     await fault.end();
     this.#past.push({ kind: fault.kind, from, to: now() });
     this.#tell(`over: ${fault.text}`);
-  }
-
-  /** Which nodes have come back is seen while it goes on, so that others may be killed then. */
-  async #keepLooking(): Promise<void> {
-    while (!this.#ending.signal.aborted) {
-      for (const number of this.#cluster.running) {
-        await Promise.race([this.#cluster.look(number).catch(() => null), delay(LOOK_MS)]);
-      }
-      await this.#pause(LOOK_MS, [this.#ending.signal]);
-    }
   }
 
   async #becomeWell(): Promise<void> {
@@ -221,8 +208,8 @@ class Run {
     };
   }
 
-  async #pause(ms: number, signals: readonly AbortSignal[]): Promise<void> {
-    await delay(ms, undefined, { signal: AbortSignal.any([...signals]) }).catch(() => undefined);
+  async #pause(ms: number, signal: AbortSignal): Promise<void> {
+    await delay(ms, undefined, { signal }).catch(() => undefined);
   }
 
   #tell(line: string): void {
