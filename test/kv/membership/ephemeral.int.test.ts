@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Bucket, type BucketOptions, type Quorate } from '../../../kv/index.ts';
+import { Supervisor } from '../../../supervisors/index.ts';
+import { assertAnswer } from '../../kit/answers.ts';
+import { errorWith } from '../../kit/errors.ts';
+import { until } from '../../kit/wait.ts';
+import { withInside } from '../kit/cluster-inside.ts';
+import { assertEmpty, assertKeys, namesOf, startReady, startThree, untilCondition } from './live.ts';
+
+const bucket = 'Extra';
+
+type Options = Pick<BucketOptions, 'ephemeral'>;
+
+function launch({ node }: Quorate, options: Options): Promise<void> {
+  return node.run(async (self) => self.unlink(await Bucket.startLink({ bucket, ...options }, { self })));
+}
+
+async function startBucket(nodes: readonly Quorate[], options: Options = {}): Promise<void> {
+  await Promise.all(nodes.map((node) => launch(node, options)));
+  await Promise.all(nodes.map(({ kv }) => kv.waitForBucket(bucket, { timeoutMs: 120_000 })));
+}
+
+async function stopBucket(nodes: readonly Quorate[]): Promise<void> {
+  await Promise.all(nodes.map(({ node }) => node.run(() => Supervisor.stop(bucket))));
+}
+
+async function assertValue({ kv }: Quorate, value: string): Promise<void> {
+  assertAnswer(await kv.get('key', { bucket, default: 'none' }), { ok: true, value });
+}
+
+const KINDS = [
+  { storage: 'disk', options: { ephemeral: true }, isEphemeral: true },
+  { storage: 'disk', options: {}, isEphemeral: false },
+  { storage: 'memory', options: {}, isEphemeral: true },
+  { storage: 'memory', options: { ephemeral: false }, isEphemeral: false },
+] as const;
+
+for (const { storage, options, isEphemeral } of KINDS) {
+  test(`a bucket ${isEphemeral ? 'loses' : 'keeps'} its keys when it has stopped on all nodes: ${storage}, ${JSON.stringify(options)}`, () =>
+    withInside(async (cluster) => {
+      const nodes = await startThree(cluster, { storage });
+      const [a, b, c] = nodes;
+      await startBucket(nodes, options);
+      await a.kv.put('key', 'old', { bucket });
+      await stopBucket([a, b]);
+      await startBucket([a, b], options);
+      await assertValue(a, 'old');
+      await stopBucket(nodes);
+      await startBucket(nodes, options);
+      await assertValue(c, isEphemeral ? 'none' : 'old');
+      await assertKeys(c);
+    }));
+}
+
+test('after a restart of all nodes, an ephemeral bucket waits for the last member and then starts empty', () =>
+  withInside(async (cluster) => {
+    const options = { buckets: [{ bucket, ephemeral: true }] };
+    const old = await startThree(cluster, options);
+    await old[0].kv.put('key', 'old', { bucket, noQuorum: 'retry' });
+    await Promise.all(old.map((node) => cluster.crash(node)));
+    const [a] = [await cluster.start(1, options), await cluster.start(2, options)];
+    await untilCondition(a, { code: 'ephemeral_bucket_waiting', bucket, nodes: namesOf(3) });
+    await a.kv.waitForBucket('PaxosKV');
+    await assertKeys(a);
+    await assertEmpty(await startReady(cluster, 3, options), bucket);
+  }));
+
+test('Bucket.destroy works while a member is down, and that member does not bring the keys back', () =>
+  withInside(async (cluster) => {
+    const [a, b, c] = await startThree(cluster);
+    const destroy = (): Promise<void> => a.node.run(() => Bucket.destroy(bucket));
+    await startBucket([a, b, c]);
+    await b.kv.put('key', 'old', { bucket });
+    await stopBucket([a]);
+    await assert.rejects(destroy(), errorWith('bucket_runs', {}));
+    await c.stop();
+    await stopBucket([b]);
+    await destroy();
+    await until(() => a.status?.buckets.some((one) => one.bucket === bucket) === false);
+    await b.stop();
+    const again = await startReady(cluster, 3);
+    await startBucket([a, again]);
+    await assertValue(again, 'none');
+    await assertEmpty(again, bucket);
+    await assertKeys(again);
+  }));

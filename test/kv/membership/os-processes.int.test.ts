@@ -1,0 +1,170 @@
+/** Clusters of OS processes with real files. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
+import type { ClusterStatus, Health, PutResult } from '../../../kv/index.ts';
+import { assertAnswer } from '../../kit/answers.ts';
+import { unlessSoak } from '../../kit/soak.ts';
+import { until } from '../../kit/wait.ts';
+import { ClusterProgram, type NodeProgram } from '../kit/cluster-program.ts';
+import { namesOf } from './live.ts';
+
+const READY_MS = 120_000;
+const NOTHING_MISSING = { missing: 0, example: null };
+const NO_QUORUM = { ok: false, error: 'no_quorum' };
+
+async function createCluster(t: TestContext, options: object = {}): Promise<ClusterProgram> {
+  const cluster = await ClusterProgram.create(options);
+  t.after(() => cluster.end());
+  return cluster;
+}
+
+async function startReady<const Numbers extends number[]>(
+  cluster: ClusterProgram,
+  ...numbers: Numbers
+): Promise<{ [I in keyof Numbers]: NodeProgram }> {
+  const nodes = await Promise.all(numbers.map((number) => cluster.start(number)));
+  await Promise.all(nodes.map((node) => node.ask('wholeReady', READY_MS)));
+  return nodes as { [I in keyof Numbers]: NodeProgram };
+}
+
+function untilStatus(node: NodeProgram, holds: (status: ClusterStatus) => boolean): Promise<void> {
+  return until(
+    async () => holds(await node.status()),
+    async () => `${String(holds)} of ${JSON.stringify(await node.status())}`,
+  );
+}
+
+function untilGone(node: NodeProgram, key: string): Promise<void> {
+  const get = (): Promise<unknown> => node.ask('get', key, { default: null }).catch(() => undefined);
+  return until(async () => isDeepStrictEqual(await get(), { ok: true, value: null }), `${key} to be gone`);
+}
+
+/** Puts one key after the other while `work` runs. Resolves to their number and the longest wait for one of them. */
+async function writeDuring(
+  node: NodeProgram,
+  prefix: string,
+  work: () => Promise<unknown>,
+): Promise<{ count: number; pauseMs: number }> {
+  let [count, pauseMs, isOver] = [0, 0, false];
+  const write = async (): Promise<void> => {
+    for (let lastAt = performance.now(), isLast = false; !isLast;) {
+      isLast = isOver;
+      const result = (await node.ask('put', `${prefix}${count}`, count)) as PutResult<number>;
+      pauseMs = Math.max(pauseMs, performance.now() - lastAt);
+      if (result.ok) [count, lastAt] = [count + 1, performance.now()];
+    }
+  };
+  await Promise.all([write(), work().finally(() => (isOver = true))]);
+  return { count, pauseMs: Math.round(pauseMs) };
+}
+
+test('with 50,000 keys, shrinking from 5 to 4 and from 4 to 3 pauses a writer for at most 1 s', async (t) => {
+  const [a, b, c, d, e] = await startReady(await createCluster(t, { clusterSize: 5 }), 1, 2, 3, 4, 5);
+  await a.ask('load', 'key', 50_000, 256);
+  // The step from 5 to 4 makes all members resync in the background.
+  for (const [leaving, size] of [
+    [e, 4],
+    [d, 3],
+  ] as const) {
+    const prefix = `to ${size} `;
+    const { count, pauseMs } = await writeDuring(b, prefix, () => leaving.stop().then(() => a.ask('resize', size)));
+    t.diagnostic(`to ${size} members: ${count} puts, longest pause ${pauseMs} ms`);
+    assert.ok(pauseMs <= 1000, `a pause of ${pauseMs} ms`);
+    assert.deepEqual(await c.ask('missing', prefix, count), NOTHING_MISSING);
+  }
+  await a.kill();
+  assert.deepEqual(await c.ask('missing', 'key', 50_000), NOTHING_MISSING);
+});
+
+test('a node that cannot join without a killed member says so, and joins when that member is back', async (t) => {
+  const cluster = await createCluster(t);
+  const [a, b] = await startReady(cluster, 1, 2);
+  await a.ask('put', 'key', 1);
+  await b.kill();
+  const c = await cluster.start(3);
+  const expected = [{ code: 'no_quorum', nodes: namesOf(2), available: 1, needed: 2, joining: namesOf(3) }];
+  for (const node of [a, c]) await untilStatus(node, ({ conditions }) => isDeepStrictEqual(conditions, expected));
+  await cluster.start(2);
+  assert.deepEqual(await c.ask('wholeReady', READY_MS), { role: 'voter' });
+  assertAnswer(await c.ask('get', 'key'), { ok: true, value: 1 });
+});
+
+for (const storage of ['disk', 'memory']) {
+  test(`a rolling restart under load that waits for ready() loses nothing: ${storage}`, async (t) => {
+    const cluster = await createCluster(t, { storage });
+    const members = await startReady(cluster, 1, 2, 3);
+    const [client] = await startReady(cluster, 4);
+    await client.ask('load', 'key', 2000, 256);
+    const { count } = await writeDuring(client, 'during', async () => {
+      for (const [i, node] of members.entries()) {
+        // After the graceful shutdown of n3, the non-voting node has its vote.
+        node.signal(i === 2 ? 'SIGTERM' : 'SIGKILL');
+        await node.ended;
+        const [again] = await startReady(cluster, i + 1);
+        assertAnswer(await again.ask('put', `first of ${i}`, 1), { ok: true, value: 1 });
+        assert.equal(await again.ask('useName', `name ${i}`), true);
+      }
+    });
+    assert.deepEqual(await client.ask('missing', 'key', 2000), NOTHING_MISSING);
+    assert.deepEqual(await client.ask('missing', 'during', count), NOTHING_MISSING);
+  });
+
+  test(`a member whose system thread is killed votes again: ${storage}`, { skip: unlessSoak }, async (t) => {
+    const [a, b, c] = await startReady(await createCluster(t, { storage }), 1, 2, 3);
+    await a.ask('put', 'key', 1);
+    await a.ask('killThread');
+    await until(
+      () => a.stderr.match(/quorum_reached/g)?.length === 2,
+      () => a.stderr,
+    );
+    await a.ask('wholeReady', READY_MS);
+    await b.kill();
+    for (const node of [a, c]) assertAnswer(await node.ask('get', 'key'), { ok: true, value: 1 });
+  });
+}
+
+test('with one of three nodes killed the store answers, and with two killed it says no_quorum', async (t) => {
+  const [a, b, c] = await startReady(await createCluster(t), 1, 2, 3);
+  await a.ask('put', 'kept', 'yes');
+  await c.ask('bind', 'bound', 'to a process of n3');
+  await c.kill();
+  assertAnswer(await b.ask('put', 'kept', 'no'), { ok: true, value: 'yes' });
+  for (const node of [a, b]) await untilGone(node, 'bound');
+  await b.kill();
+  await untilStatus(a, ({ hasQuorum }) => !hasQuorum);
+  assertAnswer(await a.ask('get', 'kept'), NO_QUORUM);
+  await assert.rejects(a.ask('put', 'kept', 'no', { noQuorum: 'fail' }), { code: 'no_quorum' });
+});
+
+test('a key bound to a process is gone on every node after the process has ended, or its thread', async (t) => {
+  const nodes = await startReady(await createCluster(t, { threads: 2 }), 1, 2, 3);
+  const [a, b] = nodes;
+  const places = { process: null, worker: { thread: 2 }, isolated: { isolated: true }, system: { thread: 1 } };
+  for (const [key, place] of Object.entries(places)) {
+    await (place === null ? b.ask('bind', key, 'bound') : b.ask('bindThread', key, place));
+    assertAnswer(await a.ask('get', key), { ok: true, value: 'bound' });
+    await b.ask('unbind', key);
+    for (const node of nodes) await untilGone(node, key);
+    assertAnswer(await a.ask('put', key, 'again'), { ok: true, value: 'again' });
+  }
+});
+
+test('a key bound to a process of a paused node is gone within seconds', async (t) => {
+  const [a, , c] = await startReady(await createCluster(t), 1, 2, 3);
+  await c.ask('bind', 'bound', 1);
+  const pausedAt = performance.now();
+  c.signal('SIGSTOP');
+  await untilGone(a, 'bound');
+  const tookMs = performance.now() - pausedAt;
+  assert.ok(tookMs > 3000 && tookMs < 20_000, `it took ${tookMs.toFixed()} ms`);
+});
+
+test('a node with one thread may be unresponsive for ten seconds, but not for 40', { skip: unlessSoak }, async (t) => {
+  const [a, ...others] = await startReady(await createCluster(t, { threads: 0 }), 1, 2, 3);
+  const pausedAt = performance.now();
+  for (const other of others) other.signal('SIGSTOP');
+  await until(async () => !((await a.ask('health')) as Health).ready);
+  const tookMs = performance.now() - pausedAt;
+  assert.ok(tookMs > 10_000 && tookMs < 40_000, `it took ${tookMs.toFixed()} ms`);
+});
