@@ -195,13 +195,14 @@ function planShrink(roster: Roster, asked: NodeStatus): Plan {
   return leaving === undefined ? blocked('stop_needed', members) : propose({ kind: 'remove', id: leaving.id }, asked);
 }
 
-/** A vacant vote is kept for an initial member until that node is overdue. */
+/** A vacant vote is kept for the initial members until they are overdue. There may be more of them than votes. */
 function planVacancy(roster: Roster): Plan {
   const [candidate] = roster.candidates;
   if (candidate === undefined || roster.vacancies === 0) return null;
-  const isAwaited = (name: NodeName): boolean => roster.memberNamed(name) === undefined && name !== candidate.name;
+  if (roster.electorate.some(({ initialMembers }) => initialMembers.includes(candidate.name)))
+    return add(roster, candidate);
   const awaited = roster.electorate.flatMap(({ missing, overdue }) =>
-    missing.filter((name) => isAwaited(name) && !overdue.includes(name)),
+    missing.filter((name) => roster.memberNamed(name) === undefined && !overdue.includes(name)),
   );
   return roster.vacancies > new Set(awaited).size ? add(roster, candidate) : null;
 }
