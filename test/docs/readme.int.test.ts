@@ -88,7 +88,7 @@ function runOnThree(program: Program): Promise<void> {
       (await (await fetch(`${said('Dashboard:')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
     const allVote = async (): Promise<boolean> => {
       const { status } = await ask<ClusterAnswer>('cluster');
-      return status?.connected === 3 && status.waits.length === 0;
+      return status?.connected === 3 && status.conditions.length === 0;
     };
     try {
       await until(
