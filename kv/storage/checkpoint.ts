@@ -5,14 +5,26 @@ import { RecordWriter } from './records.ts';
 import type { Table } from './table.ts';
 
 /** The thread does other work between two batches. */
-const BATCH_BYTES = 256 * 1024;
+const BATCH_BYTES_MIN = 256 * 1024;
+const BATCH_BYTES_MAX = 64 * 2 ** 20;
+
+export interface Compaction {
+  readonly signal: AbortSignal;
+  /** The current size of the log. */
+  readonly logBytes: () => number;
+}
 
 /** Resolves when the file is synced, or early if `signal` aborts. Later changes of the table are in the log. */
-export async function writeCheckpoint(folder: Folder, name: string, table: Table, signal: AbortSignal): Promise<void> {
+export async function writeCheckpoint(
+  folder: Folder,
+  name: string,
+  table: Table,
+  { signal, logBytes }: Compaction,
+): Promise<void> {
   const file = await folder.create(name);
   try {
     let index = 0;
-    for (const batch of batchesOf(table)) {
+    for (const batch of batchesOf(table, logBytes)) {
       if (signal.aborted) return;
       await file.write(frameOf(name, index++, batch));
     }
@@ -22,15 +34,19 @@ export async function writeCheckpoint(folder: Folder, name: string, table: Table
   }
 }
 
-function* batchesOf({ info, acceptor, doubts }: Table): Generator<Uint8Array> {
+function* batchesOf({ info, acceptor, doubts }: Table, logBytes: () => number): Generator<Uint8Array> {
   const records = new RecordWriter();
   records.create(info);
   records.record(info.id, { kind: 'floor', floor: acceptor.floor, clock: acceptor.clock });
   for (const [node, { lives }] of doubts)
     for (const life of lives) records.record(info.id, { kind: 'doubt', node, life });
+  let loggedBefore = logBytes();
   for (const cursor = acceptor.keys.snapshot(); cursor.advance();) {
     records.entryAt(info.id, cursor);
-    if (records.size >= BATCH_BYTES) yield records.take();
+    // The log and the checkpoint take turns on the disk. With smaller batches, the log would outgrow the table.
+    if (records.size < Math.max(BATCH_BYTES_MIN, Math.min(logBytes() - loggedBefore, BATCH_BYTES_MAX))) continue;
+    loggedBefore = logBytes();
+    yield records.take();
   }
   records.end();
   yield records.take();

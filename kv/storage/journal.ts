@@ -149,7 +149,7 @@ export class Journal {
       if (this.#dirty.delete(table)) {
         table.checkpoint = { segment: segment.number, bytes: table.acceptor.keys.bytes };
         const name = files.checkpoint({ table: table.info.id, segment: segment.number });
-        await writeCheckpoint(files.folder, name, table, signal);
+        await writeCheckpoint(files.folder, name, table, { signal, logBytes: () => this.#logBytes });
       }
       if (table.checkpoint !== null) checkpoints.push({ table: table.info.id, segment: table.checkpoint.segment });
     }
