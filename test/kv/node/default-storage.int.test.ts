@@ -1,9 +1,8 @@
 /** With default options, acknowledged writes survive restarts of any number of OS processes. */
 import assert from 'node:assert/strict';
-import { mkdirSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { removeRecord } from '../../../kv/index.ts';
 import { Link } from '../../faults/link.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
@@ -15,8 +14,8 @@ const NONE_MISSING = { missing: 0, example: null };
 
 type Three = [NodeProgram, NodeProgram, NodeProgram];
 
-async function createCluster(t: TestContext, options: object = {}): Promise<ClusterProgram> {
-  const cluster = await ClusterProgram.create(options);
+async function createCluster(t: TestContext): Promise<ClusterProgram> {
+  const cluster = await ClusterProgram.create();
   t.after(() => cluster.end());
   return cluster;
 }
@@ -45,39 +44,23 @@ async function withBreakableLink(t: TestContext, cluster: ClusterProgram) {
   return { start, links };
 }
 
-/**
- * While the link between n1 and n2 is down, n2 puts keys and n1 puts a different value for every other one. After the
- * link has healed, n2 and n3 are killed and restarted. Returns the answers to the puts and to the final reads.
- */
-async function restartMajorityAfterConflicts(t: TestContext, options: object) {
-  const { start, links } = await withBreakableLink(t, await createCluster(t, options));
+test('a restart of a majority after conflicting puts loses and changes nothing', async (t) => {
+  const { start, links } = await withBreakableLink(t, await createCluster(t));
   const [n1, n2, n3] = await whenReady<Three>([1, 2, 3].map(start));
   const untilN1Sees = (count: number) => until(async () => (await n1.status()).connected === count);
+  const keys = Array.from({ length: KEYS }, (_, key) => key);
+  const [first, retry] = [{ ok: true, value: 'first' }, { noQuorum: 'retry' }];
   for (const link of links) link.set({ kind: 'cut' });
   await untilN1Sees(2);
-  const acknowledged: unknown[] = [];
-  for (let key = 0; key < KEYS; key++) {
-    const answer = await n2.ask('put', key, 'first', { noQuorum: 'retry' });
-    assert.deepEqual(answer, { ok: true, value: 'first' });
-    if (key % 2 === 0) assert.deepEqual(await n1.ask('put', key, 'second', { noQuorum: 'retry' }), answer);
-    acknowledged.push(answer);
+  for (const key of keys) {
+    assert.deepEqual(await n2.ask('put', key, 'first', retry), first);
+    if (key % 2 === 0) assert.deepEqual(await n1.ask('put', key, 'second', retry), first);
   }
   for (const link of links) link.set({ kind: 'open' });
   await untilN1Sees(3);
   await Promise.all([n2.kill(), n3.kill()]);
   await whenReady([2, 3].map(start));
-  const read = await Promise.all(acknowledged.map((_, key) => n1.ask('get', key, { noQuorum: 'retry' })));
-  return { acknowledged, read };
-}
-
-test('a restart of a majority after conflicting puts loses and changes nothing', async (t) => {
-  const { acknowledged, read } = await restartMajorityAfterConflicts(t, {});
-  assert.deepEqual(read, acknowledged);
-});
-
-test("negative control: with storage: 'memory' the same restart loses acknowledged values", async (t) => {
-  const { acknowledged, read } = await restartMajorityAfterConflicts(t, { storage: 'memory' });
-  assert.notDeepEqual(read, acknowledged);
+  for (const key of keys) assert.deepEqual(await n1.ask('get', key, retry), first);
 });
 
 test('after all nodes were stopped one by one, a majority restarts the cluster with its keys', async (t) => {
@@ -90,7 +73,7 @@ test('after all nodes were stopped one by one, a majority restarts the cluster w
   assert.deepEqual(await n1.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
-test('nodes refuse to start without their buckets directory, and have all keys when it is back', async (t) => {
+test('the store blocks while a majority lacks its buckets directory, and has all keys when it is back', async (t) => {
   const cluster = await createCluster(t);
   const [n1, n2, n3] = await startAll(cluster);
   await n3.stop();
@@ -101,22 +84,30 @@ test('nodes refuse to start without their buckets directory, and have all keys w
   for (const number of [1, 2]) renameSync(bucketsOf(number), volumeOf(number));
   // A missed mount leaves the mount point, which may contain a placeholder.
   mkdirSync(join(bucketsOf(2), '.keep'), { recursive: true });
-  for (const number of [1, 2]) {
-    await assert.rejects(cluster.start(number), { code: 'state_damaged', message: new RegExp(bucketsOf(number)) });
-    rmSync(bucketsOf(number), { recursive: true, force: true });
-    renameSync(volumeOf(number), bucketsOf(number));
-  }
-  const [, , behind] = await startAll(cluster);
+  const [, , behind] = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
+  const isNamed = async (number: number): Promise<boolean> =>
+    (await behind.status()).conditions.some(
+      (condition) => condition.code === 'data_damaged' && condition.detail.includes(bucketsOf(number)),
+    );
+  await until(async () => (await isNamed(1)) && isNamed(2));
+  for (const answer of [await behind.ask('get', 'k0'), await behind.ask('put', 'k0', 'other')])
+    assert.equal((answer as { error: unknown }).error, 'no_quorum');
+  assert.deepEqual(readdirSync(bucketsOf(2)), ['.keep']);
+
+  rmSync(bucketsOf(2), { recursive: true });
+  for (const number of [1, 2]) renameSync(volumeOf(number), bucketsOf(number));
+  await behind.ask('wholeReady', READY_MS);
   assert.deepEqual(await behind.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
-test('a node whose buckets directory is lost permanently rejoins after a reset', async (t) => {
+test('a single node that has lost its buckets directory copies the keys again', async (t) => {
   const cluster = await createCluster(t);
   const [n1, , n3] = await startAll(cluster);
   await n1.ask('load', 'k', KEYS, 10);
   await n3.kill();
   rmSync(join(cluster.folder, '3', 'buckets'), { recursive: true });
-  await removeRecord(join(cluster.folder, '3'));
-  const [rejoined] = await whenReady<[NodeProgram]>([cluster.start(3)]);
+  const rejoined = await cluster.start(3);
+  await until(async () => (await rejoined.status()).conditions.length === 0);
+  await n1.kill();
   assert.deepEqual(await rejoined.ask('missing', 'k', KEYS), NONE_MISSING);
 });

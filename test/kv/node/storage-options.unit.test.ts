@@ -7,7 +7,6 @@ import { test, type TestContext } from 'node:test';
 import {
   Bucket,
   Cluster,
-  createMemoryStorage,
   PaxosKV,
   redis,
   startQuorate,
@@ -64,16 +63,13 @@ async function survivesItsSupervisor(options: BucketOptions & { bucket: string }
 }
 
 test('node_started lists the buckets by their storage', () => {
-  const { own, foreign } = nodeBuckets(
-    [
-      { bucket: 'cache', ephemeral: true },
-      { bucket: 'sessions', storage: inRedis },
-    ],
-    'disk',
-  );
-  assert.deepEqual(bucketsByStorage([...own, ...foreign]), {
-    memory: ['cache'],
-    disk: ['PaxosKV'],
+  const { own, foreign } = nodeBuckets([
+    { bucket: 'cache', ephemeral: true },
+    { bucket: 'sessions', storage: inRedis },
+  ]);
+  assert.deepEqual(bucketsByStorage([...own, ...foreign], 'disk'), {
+    memory: [],
+    disk: ['PaxosKV', 'cache'],
     redis: ['sessions'],
   });
 });
@@ -91,13 +87,12 @@ test("with storage: 'memory' a bucket is ephemeral, unless it says otherwise", (
   }));
 
 test('a node without a data directory is in memory, and cannot be asked for disk storage', async () => {
-  for (const options of [{ dataDir: null, bootstrap: 'new' }, { recordStorage: createMemoryStorage() }] as const) {
-    assert.equal(await withNode(options, () => survivesItsSupervisor({ bucket: 'a' })), false);
-    await assert.rejects(
-      withNode({ ...options, storage: 'disk' }, () => Promise.resolve()),
-      { code: 'no_data_dir' },
-    );
-  }
+  const options = { dataDir: null, bootstrap: 'new' } as const;
+  assert.equal(await withNode(options, () => survivesItsSupervisor({ bucket: 'a' })), false);
+  await assert.rejects(
+    withNode({ ...options, storage: 'disk' }, () => Promise.resolve()),
+    { code: 'badarg' },
+  );
 });
 
 test('buckets beside an embedded Cluster are on disk by default', async (t) => {

@@ -1,23 +1,19 @@
-/** The table of a member with many keys is a Map, whatever sleeps in it. */
+/** A key table behaves like a Map, whether its entries are cached or packed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pageTerm, readSnapshot } from '../../../../kv/bucket/acceptor/snapshots.ts';
-import { readEntries, writeEntry } from '../../../../kv/storage/entry-fields.ts';
-import { fieldsOf, readAll } from '../../../../kv/storage/fields.ts';
-import { Cursor } from '../../../../kv/storage/keys/block.ts';
-import { KeyTable } from '../../../../kv/storage/keys/key-table.ts';
 import { gatherPart } from '../../../../kv/bucket/listing.ts';
-import { realEnv } from '../../../../runtime/env.ts';
-import { ReceivedTable, shardAt, SHARDS } from '../../../../kv/storage/keys/shards.ts';
-import { termToText } from '../../../../runtime/codec/terms.ts';
-import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
-import { nameAtom } from '../../../../runtime/term/atom.ts';
-import { Pid } from '../../../../runtime/term/pid.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import { EMPTY, makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
-import { isSettled, PlainEntries, type Entries, type SealedEntries } from '../../../../kv/paxos/entries.ts';
-import type { Ballot, Entry, Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
+import { isSettled, PlainEntries, type Entries } from '../../../../kv/paxos/entries.ts';
+import type { Ballot, Entry, Key } from '../../../../kv/paxos/messages.ts';
+import { readEntries } from '../../../../kv/storage/entry-fields.ts';
+import { fieldsOf, readAll } from '../../../../kv/storage/fields.ts';
+import type { Cursor } from '../../../../kv/storage/keys/block.ts';
+import { KeyTable } from '../../../../kv/storage/keys/key-table.ts';
+import { positionOf, SHARDS, writeEntryAt } from '../../../../kv/storage/keys/shards.ts';
 import { Random } from '../../../../kv/testing/random.ts';
+import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
+import { realEnv } from '../../../../runtime/env.ts';
 import { heapKept } from '../../../kit/heap.ts';
 
 function entryOf(random: Random, round: number): Entry {
@@ -34,7 +30,7 @@ function entryOf(random: Random, round: number): Entry {
     historyCut: ZERO,
   };
   const chosen = random.chance(0.8);
-  // of what is known to be chosen the epoch is not kept
+  // The epoch of a chosen entry is not stored.
   const acceptedEpoch = chosen ? 0 : 1;
   const seen = random.chance(0.1) ? [{ life: b }] : [];
   return { promised: b, acceptedAt: b, fast: false, cell, chosen, acceptedEpoch, floorBefore: ZERO, seen };
@@ -50,7 +46,7 @@ test('large entries are listed a few at a time', () => {
   assert.ok(length > 0 && length < 20, `${length} at once`);
 });
 
-test('a part is listed in many turns, between which the table goes on, and has each key that stays once', async () => {
+test('a listing returns each remaining key once, although the table changes between its turns', async () => {
   const [table, random] = [new KeyTable(), new Random(1)];
   for (let i = 0; i < 3000; i++) table.set(`stays ${i}`, entryOf(random, 1));
   let turns = 0;
@@ -65,27 +61,13 @@ test('a part is listed in many turns, between which the table goes on, and has e
   assert.ok(turns >= 6, `${turns} turns`);
 });
 
-/** As another member has them when all pages have come. */
-function sent(entries: SealedEntries): { readonly received: ReceivedTable; readonly pages: number } {
-  const copy = { id: 1, state: { epoch: 1, floor: ZERO, clock: 0, entries }, starts: [0, 0] };
-  const received = new ReceivedTable();
-  for (let pages = 0; ; pages++) {
-    const page = readSnapshot(
-      pageTerm({ me: { name: 'n1@h', id: 'r', boot: 1 } }, copy, { page: pages, ticket: 't' }),
-      0,
-    );
-    if (page === null) return { received, pages };
-    received.add(page.runs, page.count);
-  }
-}
-
 const unsettledOf = (entries: Entries): unknown[] => sorted({ [Symbol.iterator]: () => entries.unsettled() });
 
-test('it holds what a Map holds, through puts, changes, ends and sleep; what was sealed stays as it was', () => {
+test('it matches a Map through random changes, and its snapshots do not change', () => {
   const random = new Random(1);
   const table = new KeyTable();
   const map = new PlainEntries();
-  const sealed: (readonly [SealedEntries, SealedEntries])[] = [];
+  const snapshots: (readonly [Cursor, unknown[]])[] = [];
   for (let round = 1; round <= 60_000; round++) {
     const key = canonicalKey(`k${random.below(random.chance(0.5) ? 20_000 : 20)}`);
     const what = random.unit();
@@ -103,7 +85,9 @@ test('it holds what a Map holds, through puts, changes, ends and sleep; what was
       }
     } else if (what < 0.9) assert.deepEqual(table.peek(key), map.get(key));
     else assert.equal(table.has(key), map.has(key));
-    if (round % 14_000 === 0) sealed.push([table.seal(), map.seal()]);
+    // Observations are never stored.
+    if (round % 14_000 === 0)
+      snapshots.push([table.snapshot(), sorted([...map].map(([key, entry]) => [key, { ...entry, seen: [] }]))]);
   }
   assert.deepEqual([table.size, table.bytes], [map.size, map.bytes]);
   assert.equal(table.tombstones, [...map.values()].filter(({ cell }) => cell?.live !== true).length);
@@ -111,31 +95,30 @@ test('it holds what a Map holds, through puts, changes, ends and sleep; what was
   assert.deepEqual(unsettledOf(table), unsettledOf(map));
   assert.deepEqual(sorted(table), sorted(map));
   assert.deepEqual([...table.keys()].sort(), [...map.keys()].sort());
-  for (const [one, other] of sealed) {
-    // the second time from the first page again; and of one that does not send its keys shard by shard
-    for (const { received } of [sent(one), sent(one), sent(other)]) {
-      assert.equal(received.length, other.length);
-      const parts = Array.from(received.parts(), (part): KeyedEntry[] => [...part]);
-      assert.ok(parts.every((part, shard) => part.every(([key]) => shardAt(key) === shard)));
-      assert.deepEqual(sorted(parts.flat()), sorted(other));
-    }
+  for (const [cursor, expected] of snapshots) {
+    const bytes = fieldsOf((writer) => {
+      while (cursor.advance()) writeEntryAt(writer, cursor);
+    });
+    assert.deepEqual(sorted(readAll(bytes, readEntries)), expected);
   }
 });
 
-test('pages that end by their bytes take each entry out of the table once', (t) => {
+test('keys are listed in the order of their positions, from any position', () => {
   const table = new KeyTable();
-  const cell = { ...EMPTY, live: true, value: 'x'.repeat(2000) };
-  for (let i = 0; i < 2000; i++) table.set(canonicalKey(i), { ...entryOf(new Random(1), 1), cell });
-  const { mock } = t.mock.method(Cursor.prototype, 'advance');
-  assert.ok(sent(table.seal()).pages > 20);
-  assert.equal(mock.callCount(), table.size);
+  for (let i = 0; i < 2000; i++) table.set(`k${i}`, entryOf(new Random(1), 1));
+  const all = [...table.keysFrom(0)];
+  assert.deepEqual(
+    all.map(([position]) => position),
+    [...table.keys()].map(positionOf).sort((a, b) => a - b),
+  );
+  assert.deepEqual([...table.keysFrom(all[777]?.[0] ?? 0)], all.slice(777));
 });
 
 for (const [what, count, value, chosen] of [
   ['many entries that are not settled', 100_000, 100, false],
   ['large values', 100, 500_000, true],
 ] as const) {
-  test(`${what} take next to nothing of the heap`, () => {
+  test(`${what} use almost no heap`, () => {
     const before = heapKept();
     const table = new KeyTable();
     for (let i = 0; i < count; i++) {
@@ -147,21 +130,7 @@ for (const [what, count, value, chosen] of [
   });
 }
 
-test('a page is read the second time as it was the first, and not as if this node had written it', () => {
-  const pid = new Pid(nameAtom('n1@h'), 1, 0, 1);
-  const entry = entryOf(new Random(1), 1);
-  const bind = { pid, node: null, key: null, until: null, life: entry.promised };
-  const cell = { ...EMPTY, live: true, bind };
-  const plain = Buffer.from(fieldsOf((writer) => writeEntry(writer, 'k', { ...entry, cell }))).toString('latin1');
-  const wrapped = plain.replace(termToText(pid), () => `h\x03w\x03$jsw\x05local${termToText(pid)}`);
-  const bytes = Buffer.from(wrapped, 'latin1');
-  const received = new ReceivedTable();
-  received.add([{ shard: 0, bytes }], 1);
-  assert.notEqual(wrapped, plain);
-  assert.deepEqual([...received], readAll(bytes, readEntries));
-});
-
-test('a key that is remembered for a day is counted, and no sweep looks at it', () => {
+test('a tombstone that is retained until a deadline is counted, but is not listed as unsettled', () => {
   const [table, entry] = [new KeyTable(), entryOf(new Random(1), 1)];
   const cell = makeCell({ ...TOMBSTONE, bind: { pid: null, node: null, key: null, until: 1 } }, null, entry.promised);
   table.set('key', { ...entry, cell, chosen: true, seen: [] });

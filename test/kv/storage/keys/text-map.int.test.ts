@@ -1,4 +1,4 @@
-/** The texts of a member's table lie outside of the heap: it is a Map all the same. */
+/** A TextMap behaves like a Map, although its contents are outside the heap. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cursor, type Frozen, type Written } from '../../../../kv/storage/keys/block.ts';
@@ -19,7 +19,7 @@ function* pairsOf(frozen: readonly Frozen[], onlyMarked = false): Generator<[str
   }
 }
 
-test('it holds what a Map holds, whatever comes, changes its length and goes; what was frozen stays', () => {
+test('it matches a Map through random changes, and its frozen views do not change', () => {
   const random = new Random(7);
   const texts = new TextMap();
   const map = new Map<string, string>();
@@ -46,25 +46,25 @@ test('it holds what a Map holds, whatever comes, changes its length and goes; wh
   assert.deepEqual(sorted(pairsOf(texts.freeze(true), true)), marked);
 });
 
-test('it takes room for what is there, not for what was', () => {
+test('it frees the memory of overwritten and deleted values', () => {
   const bytes = (): number => memoryKept().arrayBuffers;
   const before = bytes();
   const texts = new TextMap();
-  // one in a thousand stays, among changes of one that is never as long as it was
+  // A few records stay among many overwrites of one key.
   for (let i = 0; i < 200_000; i++) {
     texts.set('hot', written('x'.repeat(1000 + (i % 7))));
     if (i % 1000 === 0) texts.set(`stays ${i}`, written('y'));
   }
-  // and what was frozen for a while costs nothing when it is gone
+  // A frozen view costs nothing once it has been dropped.
   for (let i = 0; i < 1000; i++) {
     texts.freeze();
     texts.set(`later ${i}`, written('z'));
   }
-  // nor does a long one that came last
+  // A large value is freed even if it was the last one written.
   const setLong = (): void => texts.set('long', written('x'.repeat(1_000_000)));
   setLong();
   texts.delete('long');
   const used = bytes() - before;
-  assert.ok(used < 500_000, `${used} bytes for 1200 short texts and a longer one`);
+  assert.ok(used < 500_000, `${used} bytes for 1200 short values and a longer one`);
   assert.equal(texts.size, 1201);
 });

@@ -1,15 +1,15 @@
 /** The application can fill libuv's thread pool, for example with a burst of `crypto.pbkdf2` calls. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createFifo } from '../../../kit/fifo.ts';
-import { ClusterProgram } from '../../kit/cluster-program.ts';
+import { createFifo } from '../../kit/fifo.ts';
+import { ClusterProgram } from '../kit/cluster-program.ts';
 
 /** Longer than the defaults, so that a busy test machine does not cost the lock. */
 const locks = { beatMs: 200, fenceMs: 2500, stopMs: 50, takeoverMs: 3000 };
 
 for (const threads of [0, 1]) {
   test(`puts are acknowledged and an idle lock is kept while two of three pools are full, threads: ${threads}`, async (t) => {
-    const cluster = await ClusterProgram.create({ storage: 'disk', threads, locks });
+    const cluster = await ClusterProgram.create({ threads, locks });
     t.after(() => cluster.end());
     const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
     const [first, second, holder] = nodes;

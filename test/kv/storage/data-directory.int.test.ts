@@ -1,0 +1,125 @@
+/** The hard state in a real directory, and resetting that directory. */
+import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import {
+  DataDirectory,
+  inspectDataDirectory,
+  resetCommand,
+  resetDataDirectories,
+} from '../../../kv/storage/data-directory.ts';
+import { defaultDataDir } from '../../../kv/storage/default-directory.ts';
+import { createHardState, type HardState } from '../../../kv/storage/hard-state.ts';
+import { realEnv } from '../../../runtime/index.ts';
+import { temporaryDirectory } from '../../kit/directories.ts';
+import { mountDrive, skipWithoutDrives } from '../../kit/machine.ts';
+import { unlessSoak } from '../../kit/soak.ts';
+
+const HARD: HardState = { ...createHardState('id', 'n1@host', 'disk'), syncedEpoch: 1 };
+
+async function load(path: string): Promise<HardState | null> {
+  const directory = await DataDirectory.open(path, realEnv);
+  return directory.load().finally(() => directory.close());
+}
+
+/** The directory of a stopped member, with one table file. */
+async function usedDirectory(t: TestContext): Promise<string> {
+  const path = join(temporaryDirectory(t), 'n1');
+  const directory = await DataDirectory.open(path, realEnv);
+  await directory.save(HARD);
+  await (await directory.tableFiles(1).folder.create('1.wal-1')).close();
+  await directory.close();
+  return path;
+}
+
+test('a corrupt or missing hard state is not mistaken for a new directory', async (t) => {
+  const path = await usedDirectory(t);
+  assert.deepEqual(await load(path), HARD);
+  const file = join(path, 'hard-state');
+  await writeFile(file, (await readFile(file, 'utf8')).replace('n1@', 'n2@'));
+  await assert.rejects(load(path), { code: 'state_damaged' });
+  await rm(file);
+  await assert.rejects(load(path), { code: 'state_damaged' });
+});
+
+test('the directory of a development version is refused and left unchanged', async (t) => {
+  const path = temporaryDirectory(t);
+  await writeFile(join(path, 'record.json'), '{}');
+  await assert.rejects(load(path), { code: 'state_foreign' });
+  assert.deepEqual(await readdir(path), ['record.json']);
+});
+
+test('nothing is saved to the empty mount point of a directory that has been unmounted', async (t) => {
+  const path = await usedDirectory(t);
+  const directory = await DataDirectory.open(path, realEnv);
+  await rename(path, `${path}-volume`);
+  await mkdir(path);
+  await assert.rejects(directory.save(HARD), { code: 'state_unusable' });
+  assert.deepEqual(await readdir(path), []);
+  await rename(`${path}-volume`, path);
+  await directory.save(HARD);
+  await directory.close();
+});
+
+test('a directory that cannot be created is refused with its path', async () => {
+  for (const path of [`${process.execPath}/data`, ...(process.platform === 'linux' ? ['/proc/quorate/n1'] : [])])
+    await assert.rejects(load(path), { code: 'state_unusable', message: new RegExp(path) });
+});
+
+test(
+  'a directory on a hanging disk is refused, and opens later',
+  { skip: unlessSoak || skipWithoutDrives() },
+  async (t) => {
+    const drive = mountDrive('16M');
+    t.after(() => drive.remove());
+    drive.freeze();
+    await assert.rejects(load(drive.folder), { code: 'state_unusable' });
+    drive.thaw();
+    assert.equal(await load(drive.folder), null);
+  },
+);
+
+test('a reset deletes nothing if one of the directories is in use', async (t) => {
+  const paths = [await usedDirectory(t), await usedDirectory(t)] as const;
+  const inUse = await DataDirectory.open(paths[1], realEnv);
+  await Promise.all(
+    [resetDataDirectories(paths), load(paths[1])].map((refused) => assert.rejects(refused, { code: 'state_in_use' })),
+  );
+  await inUse.close();
+  for (const path of paths)
+    assert.deepEqual([await load(path), await readdir(join(path, 'buckets'))], [HARD, ['1.wal-1']]);
+});
+
+test("a reset deletes the node's state and keeps other files", async (t) => {
+  const path = await usedDirectory(t);
+  await writeFile(join(path, 'buckets', 'notes.txt'), '');
+  assert.deepEqual(await inspectDataDirectory(path), { node: HARD.name, hasData: true });
+  await resetDataDirectories([path]);
+  assert.deepEqual([await inspectDataDirectory(path), await load(path)], [null, null]);
+  assert.deepEqual(await readdir(join(path, 'buckets')), ['notes.txt']);
+});
+
+test('after an interrupted reset, the directory is refused until the reset is repeated', async (t) => {
+  const path = await usedDirectory(t);
+  const obstacle = join(path, 'buckets', '1.wal-2');
+  await mkdir(obstacle);
+  await assert.rejects(resetDataDirectories([path]), { code: 'state_unusable' });
+  await assert.rejects(load(path), { code: 'state_damaged' });
+  await rm(obstacle, { recursive: true });
+  await resetDataDirectories([path]);
+  assert.deepEqual(await readdir(path), []);
+});
+
+test('the reset command can be pasted into a shell', () => {
+  const path = "/srv/my app's $HOME";
+  assert.equal(execSync(`quorate() { printf %s "$3"; }; ${resetCommand(path)}`, { encoding: 'utf8' }), path);
+});
+
+test("the default directory is named after the node, in the user's state directory", () => {
+  assert.equal(defaultDataDir('1@127.0.0.1', { XDG_STATE_HOME: '/state' }), '/state/quorate/1%40127.0.0.1');
+  const unset = defaultDataDir('n1', {});
+  assert.ok(unset.endsWith('/.local/state/quorate/n1'));
+  for (const XDG_STATE_HOME of ['', 'relative']) assert.equal(defaultDataDir('n1', { XDG_STATE_HOME }), unset);
+});
