@@ -1,6 +1,6 @@
 /**
- * Folders whose files must survive a loss of power, as an `Env` gives them. The real ones are here; simulations have
- * some that forget what was not synced, tear what was half written, and fill up.
+ * Directories of files that must survive a power loss. This is the real implementation; a simulation provides its own
+ * through `Env`.
  *
  * Real files use the I/O thread, which runs one call at a time. Only file contents are read on libuv's pool, so that
  * loading a large checkpoint does not delay a log sync.
@@ -13,7 +13,7 @@ import { hasCode } from './errors.ts';
 import { io, type IoFile } from './io/io.ts';
 
 export interface WritableFile {
-  /** Appends; what was written is there after a loss of power only when `sync` has resolved. */
+  /** Appends the bytes. They survive a power loss only after `sync` has resolved. */
   write(bytes: Uint8Array): Promise<void>;
   sync(): Promise<void>;
   close(): Promise<void>;
@@ -21,41 +21,28 @@ export interface WritableFile {
 
 export interface ReadableFile {
   readonly size: number;
-  /** So many bytes from there; fewer where the file ends. */
+  /** Returns fewer bytes if the file ends first. */
   read(position: number, length: number): Promise<Uint8Array>;
-  /**
-   * Makes sure that what was read is there after a loss of power too: its writer may have been killed before it was.
-   */
-  sync(): Promise<void>;
   close(): Promise<void>;
 }
 
-export interface Patch {
-  readonly position: number;
-  readonly bytes: Uint8Array;
-}
-
 export interface Folder {
-  /** For messages: where it is. */
+  /** The path, for messages. */
   readonly place: string;
-  /** Empty when there is no such folder. */
+  /** Empty if the directory does not exist. */
   list(): Promise<readonly string[]>;
-  /** The first makes the folder too. A file of that name is replaced. A log is synced often, and may end in zeros. */
+  /** Replaces any file of that name. The first call also creates the directory. A log may end in extra zeros. */
   create(name: string, isLog?: boolean): Promise<WritableFile>;
   open(name: string): Promise<ReadableFile>;
-  /** Writes into a file that is there, and syncs it. */
-  patch(name: string, patches: readonly Patch[]): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
-  /** How much can be written there; Infinity when that is not known. */
-  freeBytes(): Promise<number>;
-  /** After it the names of the files are there after a loss of power too. */
+  /** Makes the file names durable. */
   sync(): Promise<void>;
 }
 
-/** `now`: a clock, in milliseconds. */
+/** `now` returns milliseconds. */
 export function openFolder(place: string, now: () => number): Folder {
-  // one that is removed later has taken with it what new files would need
+  // A directory that disappears later is not created again, because new files are useless without the old ones.
   let isMade = false;
   return {
     place,
@@ -78,34 +65,20 @@ export function openFolder(place: string, now: () => number): Folder {
       await io.access(join(place, name));
       return reading(await open(join(place, name), 'r'));
     },
-    async patch(name, patches) {
-      const file = await io.open(join(place, name), 'r+');
-      try {
-        for (const { bytes, position } of patches) await file.write(bytes, position);
-        await file.datasync();
-      } finally {
-        await file.close();
-      }
-    },
     rename: (from, to) => io.rename(join(place, from), join(place, to)),
     remove: (name) => io.remove(join(place, name)),
-    freeBytes: () =>
-      io.statfs(place).then(
-        ({ bavail, bsize }) => bavail * bsize,
-        () => Infinity,
-      ),
     sync: () => syncFolder(place),
   };
 }
 
 /**
- * A sync of a file that has grown writes the journal of the file system too, and takes twice as long. So a log that
- * gets small pieces grows ahead of them, by so many zeros at most.
+ * Syncing a file that has grown also writes the journal of the file system, and takes twice as long. So a log with
+ * small writes is extended in advance, by at most this many zeros.
  */
 const AHEAD_BYTES = 256 * 1024;
 const SMALL_BYTES = 32 * 1024;
-/** A file that was removed takes writes as before: so often it is asked whether it still has a name. */
-const LOOK_MS = 100;
+/** A removed file still accepts writes, so its link count is checked at this interval. */
+const LINK_CHECK_MS = 100;
 /** A large file is synced in steps of this size. One sync at its end would delay the log for too long. */
 const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -113,12 +86,12 @@ function writing(file: IoFile, isLog: boolean, now: () => number): WritableFile 
   let end = 0;
   let size = 0;
   let syncedEnd = 0;
-  let lookAtMs = 0;
+  let checkAtMs = 0;
   const assertLinked = async (): Promise<void> => {
-    if (now() < lookAtMs) return;
+    if (now() < checkAtMs) return;
     if ((await file.stat()).nlink === 0)
-      throw Object.assign(new Error('ENOENT: its files were removed'), { code: 'ENOENT' });
-    lookAtMs = now() + LOOK_MS;
+      throw Object.assign(new Error('ENOENT: the file has been removed'), { code: 'ENOENT' });
+    checkAtMs = now() + LINK_CHECK_MS;
   };
   return {
     async write(bytes) {
@@ -156,17 +129,16 @@ async function reading(file: FileHandle): Promise<ReadableFile> {
       }
       return bytes.subarray(0, filled);
     },
-    sync: () => file.datasync(),
     close: () => file.close(),
   };
 }
 
-/** Made here, and not known to outlast a loss of power. */
+/** Directories that have been created, but whose parents have not been synced yet. */
 const unsynced = new Set<string>();
 
 /**
- * Makes what is missing of the path, for its owner only. Not by `recursive`, which on Node 20 tries for ever below
- * /proc.
+ * Creates the missing directories of the path, accessible only to their owner. It avoids the `recursive` option, which
+ * loops forever below /proc on Node.js 20.
  */
 export async function makeFolder(path: string): Promise<void> {
   if ((await isFolder(path)) && !unsynced.has(path)) return;
@@ -175,25 +147,23 @@ export async function makeFolder(path: string): Promise<void> {
     await io.mkdir(path, 0o700);
   } catch (error) {
     await assertNoDeadLink(path);
-    // somebody else was quicker
+    // Another process may have created it in the meantime.
     if (!hasCode(error, 'EEXIST') || !(await isFolder(path))) throw error;
   }
   unsynced.add(path);
-  // what is synced in it is lost with it, unless its name is; a parent may be closed to readers
+  // Its files are durable only if its own name is. A parent that cannot be read cannot be synced.
   await syncFolder(dirname(path)).catch((error: unknown) => {
     if (!hasCode(error, 'EACCES')) throw error;
   });
   unsynced.delete(path);
 }
 
-/** What a link leads to may come later, as a volume does: it is not known to be empty. */
-export async function assertNoDeadLink(path: string): Promise<void> {
+/** A dangling link may point to a volume that is not mounted yet, so it must not count as an empty directory. */
+async function assertNoDeadLink(path: string): Promise<void> {
   if (dirname(path) === path || (await isFolder(path))) return;
   const target = await io.readlink(path).catch(() => null);
   if (target !== null)
-    throw new Error(
-      `${path} is a link to ${target}, where there is no folder: bring that back, or remove the link if it is gone for good`,
-    );
+    throw new Error(`${path} is a link to ${target}, which is not a directory; mount it, or remove the link`);
   return assertNoDeadLink(dirname(path));
 }
 
@@ -206,26 +176,25 @@ async function isFolder(path: string): Promise<boolean> {
   }
 }
 
-/** Makes a folder's entries durable, where the system has that. */
+/** Makes a directory's entries durable, on platforms that support it. */
 export async function syncFolder(path: string): Promise<void> {
   let directory;
   try {
     directory = await io.open(path, 'r');
     await directory.sync();
   } catch (error) {
-    // some systems do not open or sync directories; there the rename is as durable as it gets
+    // Some platforms cannot open or sync a directory.
     if (!hasCode(error, 'EISDIR') && !hasCode(error, 'EPERM') && !hasCode(error, 'EINVAL')) throw error;
   } finally {
     await directory?.close();
   }
 }
 
-/** Is it the error of a disk without room? */
-export function isFull(error: unknown): boolean {
+function isFull(error: unknown): boolean {
   return hasCode(error, 'ENOSPC') || isOverQuota(error);
 }
 
-/** Node has no code for it: it says "Unknown system error". */
+/** Node.js has no error code for EDQUOT, and reports "Unknown system error". */
 export function isOverQuota(error: unknown): boolean {
   return (error as NodeJS.ErrnoException | null)?.errno === -system.errno.EDQUOT;
 }

@@ -20,7 +20,7 @@ export {
   type PlainError,
 } from './errors.ts';
 export { Fifo, Line } from './fifo.ts';
-export { assertNoDeadLink, isFull, isOverQuota, makeFolder, openFolder, syncFolder, type Patch } from './files.ts';
+export { isOverQuota, makeFolder, openFolder, syncFolder } from './files.ts';
 export { io } from './io/io.ts';
 export { importHttp } from './imports.ts';
 export { invalidArgument, invalidType } from './invalid-argument.ts';

@@ -15,7 +15,6 @@ export interface Entries extends Iterable<KeyedEntry> {
   get(key: Key): Entry | undefined;
   set(key: Key, entry: Entry): unknown;
   delete(key: Key): boolean;
-  clear(): void;
   keys(): Iterable<Key>;
   /** Those about which something may have to be done. */
   unsettled(): Iterator<KeyedEntry>;

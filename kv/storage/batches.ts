@@ -1,12 +1,13 @@
 /**
- * Files as batches: what was written together, with one checksum. The next batch is written only when the one before is
- * synced, so that a loss of power damages the last one at most: it is cut, as nobody was told of what is in it. Damage
- * before that means that something is lost which others rely on.
+ * The format of log segments and checkpoints: a sequence of numbered batches, each with a checksum.
  *
- *   Sign:32, Number:32, IsScrambled:1, Length:31, Checksum:8 bytes, Content
+ *   Marker:32, Number:32, IsScrambled:1, Length:31, Checksum:64, Content
  *
- * The sign follows from the name of the file: by it batches are found behind damage. The checksum covers all the rest.
- * Content that has the sign in it is scrambled: a value that looks like a batch would make a torn write seem damage.
+ * The log writes a batch only after the previous one is synced, so a power loss can tear only the last batch, which has
+ * not been acknowledged. An invalid batch that is followed by a valid one therefore means that synced data is lost.
+ *
+ * The marker is a hash of the file name, and lets a reader find batches after a damaged one. Content that contains the
+ * marker is scrambled, because a value that looks like a batch would make a torn write look like damage.
  */
 import { createCipheriv, createHash } from 'node:crypto';
 import type { ReadableFile } from '../../runtime/index.ts';
@@ -16,20 +17,20 @@ const NUMBER_AT = 4;
 const LENGTH_AT = 8;
 const SUM_AT = 12;
 const HEAD_BYTES = 20;
-/** Longer ones are not written: a length above it is damage. */
-export const BATCH_BYTES_MAX: number = 2 ** 30;
+/** A longer batch is never written, so a larger length means corruption. */
+const BATCH_BYTES_MAX = 2 ** 30;
 const SCRAMBLED = 2 ** 31;
 const KEY_BYTES = 16;
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
-/** A batch of a file, ready to be written. @throws RangeError for one that could not be read again */
+/** Adds the header to a batch. Throws a `RangeError` if the batch is too large to be read back. */
 export function frameOf(file: string, number: number, plain: Uint8Array): Uint8Array {
-  const sign = signOf(file);
-  const isScrambled = Buffer.from(plain.buffer, plain.byteOffset, plain.length).includes(sign);
+  const marker = markerOf(file);
+  const isScrambled = Buffer.from(plain.buffer, plain.byteOffset, plain.length).includes(marker);
   const content = isScrambled ? scramble(plain) : plain;
-  if (content.length > BATCH_BYTES_MAX) throw new RangeError('more has gathered than fits into a batch');
+  if (content.length > BATCH_BYTES_MAX) throw new RangeError(`A batch of ${content.length} bytes is too large.`);
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + content.length);
-  bytes.set(sign);
+  bytes.set(marker);
   bytes.writeUInt32BE(number, NUMBER_AT);
   bytes.writeUInt32BE(content.length + (isScrambled ? SCRAMBLED : 0), LENGTH_AT);
   bytes.set(content, HEAD_BYTES);
@@ -37,20 +38,20 @@ export function frameOf(file: string, number: number, plain: Uint8Array): Uint8A
   return bytes;
 }
 
-function signOf(file: string): Buffer {
-  const sign = Buffer.allocUnsafe(NUMBER_AT);
-  sign.writeUInt32BE(hashText(file));
-  return sign;
+function markerOf(file: string): Buffer {
+  const marker = Buffer.allocUnsafe(NUMBER_AT);
+  marker.writeUInt32BE(hashText(file));
+  return marker;
 }
 
-/** No secret is kept. As the key follows from the content, whoever chooses that cannot choose what is written. */
+/** This is not for secrecy. The key is a hash of the content, so a client cannot choose the bytes that are written. */
 function scramble(plain: Uint8Array): Uint8Array {
   const key = createHash('sha256').update(plain).digest().subarray(0, KEY_BYTES);
-  return Buffer.concat([key, flip(key, plain)]);
+  return Buffer.concat([key, xorKeystream(key, plain)]);
 }
 
-/** Undoes itself. */
-function flip(key: Uint8Array, bytes: Uint8Array): Uint8Array {
+/** Applying this twice gives the original bytes. */
+function xorKeystream(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   return createCipheriv('aes-128-ctr', key, Buffer.alloc(KEY_BYTES)).update(bytes);
 }
 
@@ -63,10 +64,10 @@ function checksum(file: string, head: Uint8Array, content: Uint8Array): Uint8Arr
     .subarray(0, HEAD_BYTES - SUM_AT);
 }
 
-/** How a file ended: whole, with a last batch that was not written to its end, or damaged before its end. */
+/** A file is `torn` if only its last batch is invalid, and `damaged` if an earlier one is. */
 export type End = 'whole' | 'torn' | 'damaged';
 
-/** Gives the contents of the batches one after the other, and how the file ended. */
+/** Passes the content of each batch to `take`, up to the first invalid batch. */
 export async function readBatches(
   name: string,
   file: ReadableFile,
@@ -76,9 +77,9 @@ export async function readBatches(
   let position = 0;
   for (let number = 0; position < file.size; number++) {
     const batch = await batchAt(name, chunks, position, number);
-    if (batch === null) return (await hasBatchBehind(name, chunks, position, number, file.size)) ? 'damaged' : 'torn';
+    if (batch === null) return (await hasLaterBatch(name, chunks, position, number, file.size)) ? 'damaged' : 'torn';
     const { content, isScrambled } = batch;
-    await take(isScrambled ? flip(content.subarray(0, KEY_BYTES), content.subarray(KEY_BYTES)) : content);
+    await take(isScrambled ? xorKeystream(content.subarray(0, KEY_BYTES), content.subarray(KEY_BYTES)) : content);
     position += HEAD_BYTES + content.length;
   }
   return 'whole';
@@ -89,7 +90,7 @@ interface Batch {
   readonly isScrambled: boolean;
 }
 
-/** Null: there is no whole batch of that number. */
+/** Null if there is no valid batch with that number at that position. */
 async function batchAt(name: string, chunks: Chunks, position: number, number: number): Promise<Batch | null> {
   const head = await chunks.read(position, HEAD_BYTES);
   if (head.length < HEAD_BYTES || head.readUInt32BE(NUMBER_AT) !== number) return null;
@@ -103,18 +104,22 @@ async function batchAt(name: string, chunks: Chunks, position: number, number: n
   return { content, isScrambled };
 }
 
-/** Is there any whole batch after the one that is broken? Then it was not the last: it had been synced. */
-async function hasBatchBehind(
+/** Whether a valid batch follows the invalid one, which must then have been synced. */
+async function hasLaterBatch(
   name: string,
   chunks: Chunks,
   broken: number,
   number: number,
   size: number,
 ): Promise<boolean> {
-  const sign = signOf(name);
+  const marker = markerOf(name);
   for (let from = broken + 1; from < size; from += CHUNK_BYTES) {
     const bytes = await chunks.read(from, CHUNK_BYTES + HEAD_BYTES);
-    for (let at = bytes.indexOf(sign); at >= 0 && at + HEAD_BYTES <= bytes.length; at = bytes.indexOf(sign, at + 1)) {
+    for (
+      let at = bytes.indexOf(marker);
+      at >= 0 && at + HEAD_BYTES <= bytes.length;
+      at = bytes.indexOf(marker, at + 1)
+    ) {
       const later = bytes.readUInt32BE(at + NUMBER_AT);
       if (later > number && (await batchAt(name, chunks, from + at, later)) !== null) return true;
     }
@@ -122,7 +127,7 @@ async function hasBatchBehind(
   return false;
 }
 
-/** Reads a file in large pieces, whatever is asked for. */
+/** Serves small reads from large ones. */
 class Chunks {
   readonly #file: ReadableFile;
   #bytes: Buffer = Buffer.alloc(0);
@@ -133,8 +138,8 @@ class Chunks {
   }
 
   async read(position: number, length: number): Promise<Buffer> {
-    const isThere = position >= this.#start && position + length <= this.#start + this.#bytes.length;
-    if (!isThere) {
+    const isBuffered = position >= this.#start && position + length <= this.#start + this.#bytes.length;
+    if (!isBuffered) {
       const bytes = await this.#file.read(position, Math.max(length, CHUNK_BYTES));
       this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
       this.#start = position;

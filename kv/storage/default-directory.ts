@@ -1,12 +1,12 @@
-/** Where nodes keep what they remember. */
+/** The location of the data directory when `dataDir` is not set. */
 import { homedir, userInfo } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { storageError } from './error-messages.ts';
 
 /**
- * `$XDG_STATE_HOME/quorate`, or `~/.local/state/quorate`; what is empty or relative counts as not set.
+ * `$XDG_STATE_HOME/quorate`, or `~/.local/state/quorate` if that variable is unset, empty or relative.
  *
- * @throws `state_unusable` for a user without a home
+ * @throws `state_unusable` if the user has no home directory
  */
 export function userDataDirectory(environment: NodeJS.ProcessEnv = process.env): string {
   const given = environment['XDG_STATE_HOME'] ?? '';
@@ -22,10 +22,10 @@ function home(): string {
 }
 
 /**
- * The folder of one node in the user's.
+ * The default data directory of a node.
  *
  * ```ts
- * const folder = defaultDataDir('n1@127.0.0.1');
+ * const dataDir = defaultDataDir('n1@127.0.0.1');
  * ```
  */
 export function defaultDataDir(nodeName: string, environment?: NodeJS.ProcessEnv): string {

@@ -1,12 +1,11 @@
 /**
- * One process at a time has a folder: the one that listens on a socket there. Whether somebody listens is for the
- * kernel to say, and it closes the socket with its process: so it holds where process ids mean nothing, as between
- * containers that share a volume, and nothing has to be cleaned up first after a `kill -9`. Between machines that share
- * a network drive it does not hold.
+ * An exclusive lock on a directory. The holder listens on a Unix socket in it, and the kernel closes the socket when
+ * the holder exits. So the lock needs no cleanup after `kill -9`, and works between containers that share a volume,
+ * where process ids mean nothing. It does not work between machines that share a network drive.
  *
- * Whoever wants the folder shows its own socket first and looks for others then: of two that come at once at least one
- * sees the other. A socket gets its visible name when it listens already, and no name comes twice: one that does not
- * answer is dead for ever, and is removed.
+ * A contender publishes its own socket and then looks for others, so of two concurrent contenders at least one sees the
+ * other. A socket is renamed to its public name only when it is listening, and names are never reused. A socket that
+ * refuses connections is therefore permanently dead, and can be removed.
  */
 import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
@@ -15,23 +14,23 @@ import { hasCode, realEnv } from '../../runtime/index.ts';
 import { io, sleep } from '../../runtime/internal.ts';
 import { randomId } from '../server/random-id.ts';
 
-const SHOWN = 'lock-';
-/** Nothing else is removed: the folder may have the application's files too. */
-const SHOWN_NAME = /^lock-\d+-[\da-f]{16}$/;
-/** A process that was killed is gone in a moment; one that has much memory, or a busy machine, takes longer. */
-const PATIENCE_MS = 4000;
-const AGAIN_MS = 50;
-/** What fits into the address of a socket, on every system. */
+const PREFIX = 'lock-';
+/** Only such files are removed, because the application may keep its own files in the directory. */
+const SOCKET_NAME = /^lock-\d+-[\da-f]{16}$/;
+/** A killed process can take seconds to exit if it has a lot of memory or the machine is busy. */
+const TIMEOUT_MS = 4000;
+const RETRY_MS = 50;
+/** The longest socket path that works on every platform. */
 const ADDRESS_MAX = 100;
 
 export interface DirectoryLock {
-  /** Of its socket. */
+  /** The file name of the socket. */
   readonly name: string;
   release(): Promise<void>;
 }
 
 export class DirectoryInUse extends Error {
-  /** As its own container counts it. */
+  /** The process id of the holder, in its own container. */
   readonly pid: string;
   constructor(pid: string) {
     super(`in use by process ${pid}`);
@@ -40,35 +39,35 @@ export class DirectoryInUse extends Error {
 }
 
 /**
- * Rejects with `DirectoryInUse` when another process, or thread, still has it after some seconds, and with what the system
- * says, as `ENOENT`.
+ * Rejects with `DirectoryInUse` if another process or thread still holds the lock after a few seconds, and with errors
+ * of the file system.
  */
-export async function lockDirectory(folder: string): Promise<DirectoryLock> {
-  const giveUpAt = realEnv.now() + PATIENCE_MS;
+export async function lockDirectory(directory: string): Promise<DirectoryLock> {
+  const deadline = realEnv.now() + TIMEOUT_MS;
   for (;;) {
-    let other = await findOther(folder, null);
+    let other = await findOther(directory, null);
     if (other === null) {
-      const lock = await showSocket(folder);
-      other = await findOther(folder, lock.name).catch(async (error: unknown) => {
+      const lock = await publishSocket(directory);
+      other = await findOther(directory, lock.name).catch(async (error: unknown) => {
         await lock.release();
         throw error;
       });
       if (other === null) return lock;
       await lock.release();
     }
-    if (realEnv.now() >= giveUpAt) throw new DirectoryInUse(other.split('-')[1] ?? '');
-    // at random, so that two that saw each other do not meet again
-    await sleep(realEnv, AGAIN_MS * (0.5 + realEnv.random()));
+    if (realEnv.now() >= deadline) throw new DirectoryInUse(other.split('-')[1] ?? '');
+    // The delay is random, so that two contenders that saw each other do not collide again.
+    await sleep(realEnv, RETRY_MS * (0.5 + realEnv.random()));
   }
 }
 
-async function showSocket(folder: string): Promise<DirectoryLock> {
+async function publishSocket(directory: string): Promise<DirectoryLock> {
   const id = `${process.pid}-${randomId(realEnv, 8)}`;
-  const name = `${SHOWN}${id}`;
+  const name = `${PREFIX}${id}`;
   const server = createServer((socket) => socket.on('error', () => undefined).destroy());
-  await atAddress(folder, `new-${id}`, (address) => listen(server, address));
+  await atAddress(directory, `new-${id}`, (address) => listen(server, address));
   try {
-    await io.rename(join(folder, `new-${id}`), join(folder, name));
+    await io.rename(join(directory, `new-${id}`), join(directory, name));
   } catch (error) {
     server.close();
     throw error;
@@ -77,21 +76,21 @@ async function showSocket(folder: string): Promise<DirectoryLock> {
     name,
     async release() {
       // The removal runs on the I/O thread, so a write that is in progress there ends before the lock is free.
-      await remove(join(folder, name));
+      await remove(join(directory, name));
       await new Promise((resolve) => server.close(resolve));
     },
   };
 }
 
-/** False when the folder was removed, or another one is in its place: a disk that is not mounted any more. */
-export function isLockThere(folder: string, name: string): Promise<boolean> {
-  return io.access(join(folder, name)).then(
+/** False if the directory has been removed or replaced, for example because its volume was unmounted. */
+export function isLockThere(directory: string, name: string): Promise<boolean> {
+  return io.access(join(directory, name)).then(
     () => true,
     (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
   );
 }
 
-/** One that stays, as in a folder that is read-only now, does not answer. */
+/** A socket that cannot be removed, as on a read-only disk, is harmless once it is closed. */
 function remove(socket: string): Promise<void> {
   return io.remove(socket).catch(() => undefined);
 }
@@ -106,24 +105,24 @@ function listen(server: Server, path: string): Promise<void> {
   });
 }
 
-/** The name of another's socket that answers. */
-async function findOther(folder: string, own: string | null): Promise<string | null> {
-  for (const name of await io.readdir(folder)) {
-    if (!SHOWN_NAME.test(name) || name === own) continue;
+/** Returns the name of a live socket other than `own`, and removes dead sockets. */
+async function findOther(directory: string, own: string | null): Promise<string | null> {
+  for (const name of await io.readdir(directory)) {
+    if (!SOCKET_NAME.test(name) || name === own) continue;
     try {
-      if (await atAddress(folder, name, answers)) return name;
+      if (await atAddress(directory, name, isListening)) return name;
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) throw error;
-      // it may be the way there that is missing
-      if (await isLockThere(folder, name))
-        throw new Error(`without /proc its path is too long to ask who has ${name}; mount /proc`, { cause: error });
+      // If the socket still exists, it is /proc that is missing.
+      if (await isLockThere(directory, name))
+        throw new Error(`the path of ${name} is too long for a socket, and /proc is not mounted`, { cause: error });
     }
-    await remove(join(folder, name));
+    await remove(join(directory, name));
   }
   return null;
 }
 
-function answers(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const socket = connect(path);
     socket.once('connect', () => {
@@ -132,19 +131,19 @@ function answers(path: string): Promise<boolean> {
     });
     socket.once('error', (error) => {
       if (hasCode(error, 'ECONNREFUSED')) resolve(false);
-      // nobody takes its connections: it is there, and very busy; or it ended just now, and is asked again
+      // The holder is too busy to accept, or is just exiting. The next attempt probes it again.
       else if (hasCode(error, 'EAGAIN') || hasCode(error, 'ECONNRESET')) resolve(true);
       else reject(error);
     });
   });
 }
 
-/** A long path is given by way of its open folder, where the system has that (Linux); else by a short link. */
-async function atAddress<T>(folder: string, name: string, use: (address: string) => Promise<T>): Promise<T> {
-  const path = join(folder, name);
+/** A path that is too long for a socket is reached through /proc on Linux, and through a symlink elsewhere. */
+async function atAddress<T>(directory: string, name: string, use: (address: string) => Promise<T>): Promise<T> {
+  const path = join(directory, name);
   if (Buffer.byteLength(path) <= ADDRESS_MAX) return use(path);
-  if (process.platform !== 'linux') return byLink(folder, (link) => use(join(link, name)));
-  const handle = await open(folder, 'r');
+  if (process.platform !== 'linux') return byLink(directory, (link) => use(join(link, name)));
+  const handle = await open(directory, 'r');
   try {
     return await use(`/proc/self/fd/${handle.fd}/${name}`);
   } finally {
@@ -152,11 +151,11 @@ async function atAddress<T>(folder: string, name: string, use: (address: string)
   }
 }
 
-async function byLink<T>(folder: string, use: (link: string) => Promise<T>): Promise<T> {
-  // not `tmpdir()`, which on macOS takes half of an address
+async function byLink<T>(directory: string, use: (link: string) => Promise<T>): Promise<T> {
+  // On macOS, `tmpdir()` alone takes half of a socket address.
   const own = await mkdtemp('/tmp/quorate-');
   try {
-    await symlink(await realpath(folder), join(own, 'state'));
+    await symlink(await realpath(directory), join(own, 'state'));
     return await use(join(own, 'state'));
   } finally {
     await rm(own, { recursive: true }).catch(() => undefined);

@@ -1,25 +1,27 @@
 /**
- * A folder on a disk that has its own mind: it forgets what was not synced, or keeps part of it, loses names that the
- * folder was not synced for, fills up, fails to sync and has lost what was written then, and rots.
+ * A simulated directory. A power loss drops or tears the writes and file names that were not synced. The disk can also
+ * fill up, fail a sync and lose its data, and corrupt files.
  */
 import type { Random } from './random.ts';
 import type { Folder, ReadableFile, WritableFile } from '../../runtime/index.ts';
-import type { Patch } from '../../runtime/internal.ts';
 
-/** `cache` is what programs see, `disk` what is there after a loss of power, as far as it was synced. */
+interface Patch {
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
+/** `cache` is what a reader sees, and `disk` is what has been synced. */
 interface Content {
   cache: Buffer;
   disk: Buffer;
-  /** What the next sync writes. What a failed one has lost stays in the cache only. */
+  /** The writes that the next sync makes durable. After a failed sync, they remain only in the cache. */
   dirty: Patch[];
-  /** Syncs that failed: each who has the file open is told once. */
-  failures: number;
 }
 
-/** The larger buffer whose beginning these bytes are, while nobody has written behind them. */
+/** The buffer with spare capacity that a content is a prefix of, until that capacity is used. */
 const rooms: WeakMap<Buffer, Buffer> = new WeakMap();
 
-/** `before` stays as it is, and is not copied for what is appended: a log would take quadratic time. */
+/** Leaves `before` unchanged. An append does not copy it, or writing a log would take quadratic time. */
 function patched(before: Buffer, patches: readonly Patch[]): Buffer {
   const length = patches.reduce((end, { position, bytes }) => Math.max(end, position + bytes.length), before.length);
   let room = rooms.get(before);
@@ -41,10 +43,10 @@ export class FaultyDisk {
   #syncedNames: Map<string, Content> = new Map();
   #lives = 0;
   freeBytes: number = Infinity;
-  /** How likely a sync fails. */
+  /** The probability that a sync fails. */
   failure = 0;
   syncs = 0;
-  /** Of the present life, those that were not closed. */
+  /** The files that the current OS process has not closed. */
   readonly #open: Set<object> = new Set();
 
   /** While `isFull` returns true, no file can grow, regardless of `freeBytes`. */
@@ -66,8 +68,8 @@ export class FaultyDisk {
   }
 
   /**
-   * As the program of this life sees it: after the next loss of power nothing that it does counts. `wait` ends when a
-   * piece of work is done.
+   * Opens the directory for the current OS process. Each operation waits for `wait`, and never finishes if that process
+   * has ended.
    */
   open(wait: () => Promise<unknown>): Folder {
     const life = this.#lives;
@@ -80,24 +82,17 @@ export class FaultyDisk {
       list: () => turn().then(() => [...this.#names.keys()]),
       create: (name) =>
         turn().then(() => {
-          const content: Content = { cache: Buffer.alloc(0), disk: Buffer.alloc(0), dirty: [], failures: 0 };
+          const content: Content = { cache: Buffer.alloc(0), disk: Buffer.alloc(0), dirty: [] };
           this.#names.set(name, content);
           return this.#opened(this.#writing(content, turn));
         }),
       open: (name) => turn().then(() => this.#opened(reading(this.#contentOf(name), turn))),
-      patch: async (name, patches) => {
-        await turn();
-        const content = this.#contentOf(name);
-        for (const patch of patches) this.#write(content, patch);
-        await this.#writing(content, turn).sync();
-      },
       rename: (from, to) =>
         turn().then(() => {
           this.#names.set(to, this.#contentOf(from));
           this.#names.delete(from);
         }),
       remove: (name) => turn().then(() => void this.#names.delete(name)),
-      freeBytes: () => turn().then(() => this.#room),
       sync: () => turn().then(() => void (this.#syncedNames = new Map(this.#names))),
     };
   }
@@ -108,7 +103,7 @@ export class FaultyDisk {
     return opened;
   }
 
-  /** The program ends, and the machine goes on: the next one reads also what has never reached the disk. */
+  /** Ends the OS process without a reboot, so the next process can also read what was never synced. */
   endLife(): void {
     this.#lives += 1;
     this.#open.clear();
@@ -118,14 +113,14 @@ export class FaultyDisk {
     this.endLife();
     const names = new Map(this.#syncedNames);
     for (const name of new Set([...names.keys(), ...this.#names.keys()])) {
-      if (this.#random.chance(0.5)) continue; // this change of the folder was not written yet
+      if (this.#random.chance(0.5)) continue; // This change of the directory is lost.
       const content = this.#names.get(name);
       if (content === undefined) names.delete(name);
       else names.set(name, content);
     }
     for (const content of new Set(names.values())) {
       const torn = content.dirty.map((patch) => this.#torn(patch)).filter(({ bytes }) => bytes.length > 0);
-      // the length of the file may be there without its bytes
+      // The new file size may reach the disk without the data.
       if (content.dirty.length > 0 && this.#random.chance(0.3))
         torn.push({ position: content.cache.length, bytes: new Uint8Array() });
       content.cache = content.disk = patched(content.disk, torn);
@@ -135,16 +130,16 @@ export class FaultyDisk {
     this.#syncedNames = new Map(names);
   }
 
-  /** Each write by itself is there, or not, or in part: also behind one that is not. */
+  /** Each write survives completely, partly or not at all, independently of the others. */
   #torn({ position, bytes }: Patch): Patch {
     const kept = this.#random.pick([0, bytes.length, this.#random.below(bytes.length + 1)]);
     return { position, bytes: bytes.subarray(0, kept) };
   }
 
-  /** Damages so many bytes of a file from there on. */
-  rot(name: string, at: number, length = 1): void {
+  /** Flips one bit of a file. */
+  rot(name: string, at: number): void {
     const { cache } = this.#contentOf(name);
-    for (let i = at; i < at + length; i++) cache.writeUInt8(cache.readUInt8(i) ^ 1, i);
+    cache.writeUInt8(cache.readUInt8(at) ^ 1, at);
   }
 
   /** What the file is sure to contain after a power loss; undefined if it may be missing. */
@@ -160,7 +155,7 @@ export class FaultyDisk {
     return [...this.#names.keys()];
   }
 
-  /** What a reader would do that takes every damage for the end of what was written. */
+  /** Truncates a file. */
   cut(name: string, at: number): void {
     const content = this.#contentOf(name);
     content.cache = content.disk = content.cache.subarray(0, at);
@@ -184,7 +179,7 @@ export class FaultyDisk {
   }
 
   #writing(content: Content, turn: () => Promise<void>): WritableFile {
-    let [position, toldFailures] = [0, content.failures];
+    let position = 0;
     return {
       write: async (given) => {
         const bytes = Buffer.from(given);
@@ -195,12 +190,9 @@ export class FaultyDisk {
       sync: async () => {
         await turn();
         this.syncs += 1;
-        if (this.#random.chance(this.failure)) content.failures += 1;
-        else content.disk = patched(content.disk, content.dirty);
-        content.dirty = [];
-        const hasFailed = content.failures > toldFailures;
-        toldFailures = content.failures;
-        if (hasFailed) throw Object.assign(new Error('input/output error'), { code: 'EIO' });
+        const dirty = content.dirty.splice(0);
+        if (this.#random.chance(this.failure)) throw Object.assign(new Error('input/output error'), { code: 'EIO' });
+        content.disk = patched(content.disk, dirty);
       },
       close: () => turn(),
     };
@@ -212,7 +204,6 @@ function reading(content: Content, turn: () => Promise<void>): ReadableFile {
   return {
     size: cache.length,
     read: (position, length) => turn().then(() => cache.subarray(position, position + length)),
-    sync: () => turn().then(() => void (content.disk = patched(content.disk, content.dirty.splice(0)))),
     close: turn,
   };
 }

@@ -1,5 +1,5 @@
 /** File system calls that run on the I/O thread. They behave and fail like their namesakes in `node:fs/promises`. */
-import type { Stats, StatsFs } from 'node:fs';
+import type { Stats } from 'node:fs';
 import { hasCode } from '../errors.ts';
 import type { IoConnection } from './connection.ts';
 import { ioConnection } from './io-thread.ts';
@@ -17,7 +17,6 @@ export const io = {
   rename: (from: string, to: string): Promise<void> => call('rename', from, to),
   rmdir: (path: string): Promise<void> => call('rmdir', path),
   stat: (path: string): Promise<Pick<Stats, 'mode'>> => call('stat', path),
-  statfs: (path: string): Promise<StatsFs> => call('statfs', path),
   utimes: (path: string, accessed: Date, modified: Date): Promise<void> => call('utimes', path, accessed, modified),
 
   /** Deletes a file if it exists. */

@@ -1,35 +1,35 @@
 /**
- * Pairs of a text and bytes, one after the other in blocks outside of JavaScript's heap. A record is written once; only
- * a note in its head says later when it ended. So whoever knows how full the blocks were at some moment has what was
- * there then, without a copy.
+ * An append-only block of key-value records outside the JavaScript heap. A record never changes, except that its header
+ * notes the moment at which it was deleted. So a moment and the used length of each block form a snapshot, without a
+ * copy.
  */
 import { readLatin1, writeLatin1, type ByteWriter } from '../../../runtime/internal.ts';
 
-/** Bytes, as a writer has them. */
+/** The first `position` bytes of `buffer`. */
 export type Written = Pick<ByteWriter, 'buffer' | 'position'>;
 
-/** Makes something of a value, whose bytes it must not keep. */
+/** Decodes a value. It must not keep a reference to the bytes. */
 export type ReadValue<T> = (bytes: Uint8Array, start: number, end: number) => T;
 
-/** Before the bytes of a record, four bytes each: its hash, the lengths of its key and its value, and its end. */
+/** The header of a record has four 32-bit words: hash, key length, value length and moment of deletion. */
 const HEAD_WORDS = 4;
 const KEY_AT = 1;
 const VALUE_AT = 2;
 const END_AT = 3;
 const NEVER = 0xffffffff;
-/** With the length of the key. */
+/** This flag is stored in the same word as the key length. */
 const MARK = 2 ** 30;
-/** Shorter texts are faster copied and compared here than by a call. */
-const BY_HAND_MAX = 64;
+/** Up to this length, a loop copies and compares faster than a native call. */
+const LOOP_BYTES_MAX = 64;
 
-/** Records are named by the word at which they begin. */
+/** A record is addressed by the index of its first word. */
 export class Block {
   readonly bytes: Uint8Array;
   readonly #words: Uint32Array;
-  /** So many words are in use, and so many of them by records that have ended. */
+  /** The number of words in use, and the number of those that belong to deleted records. */
   used = 0;
   ended = 0;
-  /** How many of the records that have not ended are marked. */
+  /** The number of live records that are marked. */
   marked = 0;
 
   constructor(words: number) {
@@ -54,26 +54,26 @@ export class Block {
     words[at + END_AT] = NEVER;
     writeLatin1(bytes, this.keyStart(at), key);
     const start = this.keyStart(at) + key.length;
-    if (position > BY_HAND_MAX) bytes.set(buffer.subarray(0, position), start);
+    if (position > LOOP_BYTES_MAX) bytes.set(buffer.subarray(0, position), start);
     else for (let i = 0; i < position; i++) bytes[start + i] = buffer[i] as number;
     return this.#added(at);
   }
 
-  /** A record of another block. */
+  /** Appends a copy of a record of another block. */
   take(from: Block, at: number): number {
     const { used } = this;
     for (let i = from.next(at) - at - 1; i >= 0; i--) this.#words[used + i] = from.#words[at + i] as number;
     return this.#added(used);
   }
 
-  /** It is there at that moment, and at no later one. */
+  /** Deletes a record. It stays visible in snapshots up to and including that moment. */
   end(at: number, moment: number): void {
     this.#words[at + END_AT] = moment;
     this.ended += this.next(at) - at;
     if (this.isMarked(at)) this.marked -= 1;
   }
 
-  /** Had it not ended by that moment, or by now? */
+  /** Whether the record was live at that moment, or is live now. */
   isThere(at: number, moment: number = NEVER): boolean {
     return (this.#words[at + END_AT] as number) >= moment;
   }
@@ -113,7 +113,7 @@ export class Block {
   hasKey(at: number, key: string): boolean {
     const start = this.keyStart(at);
     if (this.valueStart(at) - start !== key.length) return false;
-    if (key.length > BY_HAND_MAX) return this.key(at) === key;
+    if (key.length > LOOP_BYTES_MAX) return this.key(at) === key;
     for (let i = 0; i < key.length; i++) if (this.bytes[start + i] !== key.charCodeAt(i)) return false;
     return true;
   }
@@ -125,16 +125,16 @@ export class Block {
   }
 }
 
-/** A block as it was at a moment. */
+/** A snapshot of a block. */
 export interface Frozen {
   readonly block: Block;
   readonly used: number;
   readonly moment: number;
 }
 
-/** Goes through the records that were there, one after the other. */
+/** Iterates over the records of a snapshot without allocating. */
 export class Cursor {
-  /** Where it stands, once `advance` has said true. */
+  /** The current record, after `advance` has returned true. */
   block!: Block;
   at = -1;
   readonly #all: readonly Frozen[];
@@ -144,7 +144,7 @@ export class Cursor {
     this.#all = all;
   }
 
-  /** False: there is no further one. */
+  /** Returns false at the end. */
   advance(): boolean {
     for (; this.#number < this.#all.length; this.#number++, this.at = -1) {
       const { block, used, moment } = this.#all[this.#number] as Frozen;

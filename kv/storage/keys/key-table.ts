@@ -1,7 +1,7 @@
 /**
- * The table of a member. Its entries *sleep*, packed as bytes, so that a key takes little more room than it has, and
- * the garbage collector has nothing to walk through. They lie in many small Maps: one that grows copies a part of
- * itself, which nobody should wait for. Only a few that were asked for lately are *awake*, as objects.
+ * The entries of one bucket at a member. They are packed as bytes outside the heap, which saves memory and work for the
+ * garbage collector. They are split into shards, so that growing a hash table never blocks the thread for long.
+ * Recently used entries are also held as objects, in a write-back cache.
  */
 import { bytesOf, isSettled, type Entries } from '../../paxos/entries.ts';
 import type { Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
@@ -10,41 +10,38 @@ import { Cursor, type Frozen } from './block.ts';
 import { entriesIn, hashOf, positionOf, POSITIONS_PER_SHARD, SHARDS } from './shards.ts';
 import { TextMap } from './text-map.ts';
 
-/**
- * Each key has one of so many places to be awake in, and who was there goes to sleep: enough that a key which is being
- * put, or is changed all the time, is seldom packed in between.
- */
-const PLACE_BITS = 12;
-/** More would take too long to go to sleep. */
-const AWAKE_BYTES_MAX = 4 * 1024 * 1024;
-/** So much is listed at a time, and the rest of that shard. */
+/** The cache is direct-mapped. It is large enough that a key is rarely evicted in the middle of an operation. */
+const SLOT_BITS = 12;
+/** Flushing more than this would block the thread for too long. */
+const CACHED_BYTES_MAX = 4 * 1024 * 1024;
+/** `from` stops at the end of the shard in which it has reached this size. */
 const PART_BYTES = 1024 * 1024;
 
-interface Awake {
+interface Cached {
   readonly key: Key;
   readonly hash: number;
-  /** It counts, and not what sleeps under its key. */
+  /** It takes precedence over the packed entry. */
   entry: Entry;
-  /** With so many of each it is counted. */
+  /** What this entry currently contributes to the totals of the table. */
   bytes: number;
   tombstones: number;
-  /** What sleeps under its key; null: nothing. */
-  readonly slept: Entry | null;
+  /** The packed entry of this key, or null if there is none. */
+  readonly packed: Entry | null;
 }
 
 export class KeyTable implements Entries {
-  /** Each is made with its first key. */
+  /** A shard is created with its first key. */
   #shards: (TextMap | undefined)[] = new Array<undefined>(SHARDS).fill(undefined);
-  readonly #awake: (Awake | null)[] = new Array<null>(2 ** PLACE_BITS).fill(null);
-  #awakeCount = 0;
-  #awakeBytes = 0;
+  readonly #cache: (Cached | null)[] = new Array<null>(2 ** SLOT_BITS).fill(null);
+  #cachedCount = 0;
+  #cachedBytes = 0;
   #size = 0;
   #bytes = 0;
   #tombstones = 0;
-  /** The key that was asked for last, as a step asks for its key several times; what it has may be changing. */
+  /** The last key used. A step accesses its key several times, and may change the entry in place. */
   #key: Key | null = null;
   #hash = 0;
-  #held: Awake | null = null;
+  #held: Cached | null = null;
 
   get size(): number {
     return this.#size;
@@ -55,7 +52,7 @@ export class KeyTable implements Entries {
     return this.#bytes;
   }
 
-  /** How many entries hold nothing any more. */
+  /** The number of entries without a live value. */
   get tombstones(): number {
     if (this.#held !== null) this.#count(this.#held);
     return this.#tombstones;
@@ -66,27 +63,27 @@ export class KeyTable implements Entries {
   }
 
   get(key: Key): Entry | undefined {
-    if (key !== this.#key) this.#turnTo(key);
+    if (key !== this.#key) this.#select(key);
     return this.#held?.entry;
   }
 
-  /** To be looked at only: it sleeps on. */
+  /** Reads an entry without caching it. The caller must not change it. */
   peek(key: Key): Entry | undefined {
     const hash = hashOf(key);
-    return this.#awakeOf(key, hash)?.entry ?? this.#shards[hash % SHARDS]?.get(key, unpackEntry);
+    return this.#cachedOf(key, hash)?.entry ?? this.#shards[hash % SHARDS]?.get(key, unpackEntry);
   }
 
   set(key: Key, entry: Entry): void {
-    if (key !== this.#key) this.#turnTo(key);
+    if (key !== this.#key) this.#select(key);
     if (this.#held !== null) this.#held.entry = entry;
     else {
       this.#size += 1;
-      this.#hold({ key, hash: this.#hash, entry, bytes: 0, tombstones: 0, slept: null });
+      this.#hold({ key, hash: this.#hash, entry, bytes: 0, tombstones: 0, packed: null });
     }
   }
 
   delete(key: Key): boolean {
-    if (key !== this.#key) this.#turnTo(key);
+    if (key !== this.#key) this.#select(key);
     const held = this.#held;
     if (held === null) return false;
     this.#held = null;
@@ -98,21 +95,14 @@ export class KeyTable implements Entries {
     return true;
   }
 
-  clear(): void {
-    this.#shards = this.#shards.map(() => undefined);
-    this.#awake.fill(null);
-    this.#awakeCount = this.#awakeBytes = this.#size = this.#bytes = this.#tombstones = 0;
-    this.#key = this.#held = null;
-  }
-
   /**
-   * The entries of whole shards from that one on, until there are so many or much, each shard as it is when its turn
-   * comes. Returns which comes next.
+   * Yields whole shards from `start` until a limit is reached, and returns the number of the next shard. Each shard is
+   * read when its turn comes.
    */
   *from(start: number, entriesMax: number): Generator<KeyedEntry, number> {
     let next = start;
     for (let [count, bytes] = [0, 0]; next < SHARDS && count < entriesMax && bytes < PART_BYTES; next++) {
-      this.#sleepAll();
+      this.#evictAll();
       for (const one of entriesIn(this.#shards[next]?.freeze() ?? [])) {
         count += 1;
         bytes += bytesOf(...one);
@@ -122,9 +112,9 @@ export class KeyTable implements Entries {
     return next;
   }
 
-  /** Of what changes meanwhile it may give what was. */
+  /** An entry that changes during the iteration may be yielded in its earlier state. */
   *unsettled(): IterableIterator<KeyedEntry> {
-    this.#sleepAll();
+    this.#evictAll();
     for (const shard of this.#shards) {
       if (shard === undefined) continue;
       for (const cursor = new Cursor(shard.freeze(true)); cursor.advance();) {
@@ -142,7 +132,7 @@ export class KeyTable implements Entries {
   /** The keys at or after a position, in order. Each shard is read when its turn comes. */
   *keysFrom(start: number): Generator<readonly [position: number, key: Key]> {
     for (let shard = Math.floor(start / POSITIONS_PER_SHARD); shard < SHARDS; shard++) {
-      this.#sleepAll();
+      this.#evictAll();
       const found: (readonly [number, Key])[] = [];
       for (const cursor = new Cursor(this.#shards[shard]?.freeze() ?? []); cursor.advance();) {
         const key = cursor.block.key(cursor.at);
@@ -163,83 +153,83 @@ export class KeyTable implements Entries {
   }
 
   #frozen(): Frozen[] {
-    this.#sleepAll();
+    this.#evictAll();
     return this.#shards.flatMap((shard) => shard?.freeze() ?? []);
   }
 
-  #awakeOf(key: Key, hash: number): Awake | null {
-    const awake = this.#awake[placeOf(hash)] as Awake | null;
-    return awake !== null && awake.hash === hash && awake.key === key ? awake : null;
+  #cachedOf(key: Key, hash: number): Cached | null {
+    const cached = this.#cache[slotOf(hash)] as Cached | null;
+    return cached !== null && cached.hash === hash && cached.key === key ? cached : null;
   }
 
-  #turnTo(key: Key): void {
-    this.#leave();
+  #select(key: Key): void {
+    this.#deselect();
     const hash = hashOf(key);
     this.#key = key;
     this.#hash = hash;
-    this.#held = this.#awakeOf(key, hash);
+    this.#held = this.#cachedOf(key, hash);
     if (this.#held !== null) return;
-    const slept = this.#shards[hash % SHARDS]?.get(key, unpackEntry);
-    if (slept !== undefined)
+    const packed = this.#shards[hash % SHARDS]?.get(key, unpackEntry);
+    if (packed !== undefined)
       this.#hold({
         key,
         hash,
-        entry: copyOf(slept),
-        bytes: bytesOf(key, slept),
-        tombstones: tombstonesIn(slept),
-        slept,
+        entry: copyOf(packed),
+        bytes: bytesOf(key, packed),
+        tombstones: tombstonesIn(packed),
+        packed,
       });
   }
 
-  /** What was put or erased just now has come to rest: it is packed while the processor has it at hand. */
-  #leave(): void {
+  /** A finished put or erasure is unlikely to be used again, so it is packed while it is in the CPU cache. */
+  #deselect(): void {
     const held = this.#held;
     this.#key = this.#held = null;
     if (held === null) return;
     this.#count(held);
     const { cell, chosen } = held.entry;
-    const isDone = chosen && cell !== null && cell !== held.slept?.cell && (cell.once || !cell.live);
-    if (isDone || this.#awakeBytes > AWAKE_BYTES_MAX) this.#sleep(held);
+    const isDone = chosen && cell !== null && cell !== held.packed?.cell && (cell.once || !cell.live);
+    if (isDone || this.#cachedBytes > CACHED_BYTES_MAX) this.#evict(held);
   }
 
-  #count(awake: Awake): void {
-    const more = bytesOf(awake.key, awake.entry) - awake.bytes;
-    awake.bytes += more;
+  #count(cached: Cached): void {
+    const more = bytesOf(cached.key, cached.entry) - cached.bytes;
+    cached.bytes += more;
     this.#bytes += more;
-    this.#awakeBytes += more;
-    this.#tombstones += tombstonesIn(awake.entry) - awake.tombstones;
-    awake.tombstones = tombstonesIn(awake.entry);
+    this.#cachedBytes += more;
+    this.#tombstones += tombstonesIn(cached.entry) - cached.tombstones;
+    cached.tombstones = tombstonesIn(cached.entry);
   }
 
-  #hold(awake: Awake): void {
-    const place = placeOf(awake.hash);
-    const former = this.#awake[place] as Awake | null;
-    if (former !== null) this.#sleep(former);
-    this.#held = this.#awake[place] = awake;
-    this.#awakeCount += 1;
-    this.#awakeBytes += awake.bytes;
+  #hold(cached: Cached): void {
+    const slot = slotOf(cached.hash);
+    const former = this.#cache[slot] as Cached | null;
+    if (former !== null) this.#evict(former);
+    this.#held = this.#cache[slot] = cached;
+    this.#cachedCount += 1;
+    this.#cachedBytes += cached.bytes;
   }
 
-  #drop({ hash, bytes }: Awake): void {
-    this.#awake[placeOf(hash)] = null;
-    this.#awakeCount -= 1;
-    this.#awakeBytes -= bytes;
+  #drop({ hash, bytes }: Cached): void {
+    this.#cache[slotOf(hash)] = null;
+    this.#cachedCount -= 1;
+    this.#cachedBytes -= bytes;
   }
 
-  #sleep(awake: Awake): void {
-    const { key, hash, entry, slept } = awake;
-    this.#drop(awake);
-    if (slept !== null && isSame(entry, slept)) return;
+  #evict(cached: Cached): void {
+    const { key, hash, entry, packed } = cached;
+    this.#drop(cached);
+    if (packed !== null && isSame(entry, packed)) return;
     const at = hash % SHARDS;
     const shard = (this.#shards[at] ??= new TextMap(0.6 + (0.2 * at) / SHARDS));
     shard.set(key, packEntry(entry), !isSettled(entry));
   }
 
-  #sleepAll(): void {
-    this.#leave();
-    for (let place = 0; this.#awakeCount > 0; place++) {
-      const awake = this.#awake[place] as Awake | null;
-      if (awake !== null) this.#sleep(awake);
+  #evictAll(): void {
+    this.#deselect();
+    for (let slot = 0; this.#cachedCount > 0; slot++) {
+      const cached = this.#cache[slot] as Cached | null;
+      if (cached !== null) this.#evict(cached);
     }
   }
 }
@@ -250,14 +240,14 @@ function copyOf({ promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floor
   return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen };
 }
 
-/** The parts of an entry are replaced, never changed. */
+/** Comparing identities is enough, because the fields of an entry are replaced and never mutated. */
 function isSame(a: Entry, b: Entry): boolean {
   const isAccepted = a.acceptedAt === b.acceptedAt && a.fast === b.fast && a.cell === b.cell;
   const isKnown = a.chosen === b.chosen && a.acceptedEpoch === b.acceptedEpoch && a.seen === b.seen;
   return isAccepted && isKnown && a.promised === b.promised && a.floorBefore === b.floorBefore;
 }
 
-/** By all bits of the hash, as keys that differ at their end only differ in few of them (Knuth, 6.4). */
-function placeOf(hash: number): number {
-  return Math.imul(hash, 0x9e3779b1) >>> (32 - PLACE_BITS);
+/** Multiplicative hashing (Knuth, 6.4), because the hashes of similar keys differ in only a few bits. */
+function slotOf(hash: number): number {
+  return Math.imul(hash, 0x9e3779b1) >>> (32 - SLOT_BITS);
 }

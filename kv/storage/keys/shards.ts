@@ -8,12 +8,12 @@ import { Cursor, type Frozen } from './block.ts';
 
 export const SHARDS = 256;
 
-/** The same at every member, and small enough to be no object. */
+/** It has 30 bits, so that V8 stores it as a small integer. */
 export function hashOf(key: Key): number {
   return hashText(key) & (2 ** 30 - 1);
 }
 
-/** In which of the small Maps a key lies, at every member: whoever asks for all keys goes from one to the next. */
+/** A listing of all keys proceeds shard by shard. */
 export function shardAt(key: Key): number {
   return hashOf(key) % SHARDS;
 }

@@ -22,7 +22,6 @@ export interface Command {
   readonly id: number;
   readonly op:
     | 'put'
-    | 'putBytes'
     | 'set'
     | 'get'
     | 'keys'
@@ -74,8 +73,6 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
   switch (op) {
     case 'put':
       return PaxosKV.put(key, value, args[2] as object | undefined);
-    case 'putBytes':
-      return (await PaxosKV.put(key, Buffer.from(String(value), 'base64'), { timeoutMs: 1500 })).ok;
     case 'set':
       return void (await Register.set(key, value));
     case 'get':

@@ -40,7 +40,7 @@ test('it matches a Map through random changes, and its frozen views do not chang
   }
   for (const [one, other] of [[texts.freeze(), map] as const, ...copies])
     assert.deepEqual(sorted(pairsOf(one)), sorted(other));
-  for (const key of map.keys()) assert.ok(texts.has(key) && !texts.has(`${key}?`));
+  for (const key of map.keys()) assert.ok(texts.get(key, text) === map.get(key) && !texts.delete(`${key}?`));
   const marked = sorted([...map].filter(([, value]) => isMarked(value)));
   assert.ok(marked.length > 0 && texts.freeze(true).length < texts.freeze().length);
   assert.deepEqual(sorted(pairsOf(texts.freeze(true), true)), marked);
