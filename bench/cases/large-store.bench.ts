@@ -96,9 +96,12 @@ async function driveEnd(size: Size): Promise<Samples> {
 
 const forAnHour = (): PutOptions => ({ until: Date.now() + 3_600_000 });
 
+/** A member on disk recovers from its own files. A member in memory needs a state transfer. */
+const ON_DISK = 'the same on disk';
+
 const returns: BenchCase['variants'] = [
   { name: 'a million of 100 bytes', run: (size) => driveReturn(size, MILLION, 100) },
-  { name: 'the same on disk', run: (size) => driveReturn(size, MILLION, 100, { storage: 'disk' }) },
+  { name: ON_DISK, run: (size) => driveReturn(size, MILLION, 100, { storage: 'disk' }) },
   { name: 'the same, 20 ms apart', run: (size) => driveReturn(size, MILLION, 100, { roundTripMs: 20 }) },
   { name: 'the same, each for an hour', run: (size) => driveReturn(size, MILLION, 100, {}, forAnHour) },
   {
@@ -119,7 +122,7 @@ export const largeStoreCases: readonly BenchCase[] = [
     goals: [
       ...returns.slice(0, -1).map(({ name: of }): Goal => ({ figure: 'each', of, atMost: 400 })),
       ...returns.flatMap(({ name: of }): Goal[] => [
-        { figure: 'votes', of, atMost: 30_000_000 },
+        { figure: 'votes', of, atMost: of === ON_DISK ? 10_000_000 : 30_000_000 },
         { figure: 'served', of, atLeast: 0.5 },
         { figure: 'pause', of, atMost: 20_000 },
       ]),
