@@ -5,24 +5,33 @@ import type { LogFields, LogLevel, LogLine } from '../../runtime/log.ts';
 
 export type LogEntry = LogFields & { readonly level: LogLevel };
 
+type Fields = Readonly<Record<string, unknown>>;
+
+/** A RegExp matches a field as a string. */
+function matches(event: Fields, code: string, fields: Fields): boolean {
+  return Object.entries({ ...fields, code }).every(([name, expected]: [string, unknown]) =>
+    expected instanceof RegExp ? expected.test(String(event[name])) : isDeepStrictEqual(event[name], expected),
+  );
+}
+
 export class LogRecorder {
   readonly entries: LogEntry[] = [];
   readonly logger = (...[level, , fields]: LogLine): void => void this.entries.push({ ...fields, level });
 
-  /** The entries with this code and these fields. A RegExp matches a field as a string. */
-  all(code: string, fields: Readonly<Record<string, unknown>> = {}): LogEntry[] {
-    const matches = (actual: unknown, expected: unknown): boolean =>
-      expected instanceof RegExp ? expected.test(String(actual)) : isDeepStrictEqual(actual, expected);
-    return this.entries.filter(
-      (entry) => entry.code === code && Object.entries(fields).every(([name, value]) => matches(entry[name], value)),
-    );
+  /** The entries with this code and these fields. */
+  all(code: string, fields: Fields = {}): LogEntry[] {
+    return this.entries.filter((entry) => matches(entry, code, fields));
   }
 
-  has(code: string, fields?: Readonly<Record<string, unknown>>): boolean {
+  has(code: string, fields?: Fields): boolean {
     return this.all(code, fields).length > 0;
   }
 
   readonly describe = (): string => this.entries.map((entry) => JSON.stringify(entry)).join('\n');
+}
+
+export function hasReason(quorate: Quorate, code: string, fields: Fields = {}): boolean {
+  return quorate.health().waits.some((reason) => matches({ ...reason }, code, fields));
 }
 
 export function reasonCodes(quorate: Quorate): string[] {
