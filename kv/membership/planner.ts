@@ -130,14 +130,15 @@ function planRecovery(roster: Roster, { takeoverMs }: Facts): Plan {
   if (config.epoch === 1 && uninformed.length > 0) return blocked('catching_up', uninformed);
   const isAbsent = (member: Member): boolean => roster.nodeOf(member)?.trouble !== null;
   const absent = config.members.filter(isAbsent);
-  if (config.storage === 'memory' && absent.length === 0 && electorate.every(({ syncedEpoch }) => syncedEpoch === 0)) {
+  // A new member is as empty as a restarted one, but the member that it replaces may still have the data.
+  const former = behind.length === 0 || isReset(config) ? [] : (config.prev?.members ?? []);
+  absent.push(...former.filter((member) => isAbsent(member) && !hasMember(config, member.id)));
+  if (absent.length > 0) return blocked('state_unavailable', absent);
+  if (config.storage === 'memory' && electorate.every(({ syncedEpoch }) => syncedEpoch === 0)) {
     // The locks are forgotten, so their holders must have stopped first (10.11).
     const step = { kind: 'restart', members: electorate.map(memberOf) } as const;
     return { ...propose(step, electorate[0] as NodeStatus), delayMs: takeoverMs };
   }
-  const former = behind.length === 0 || isReset(config) ? [] : (config.prev?.members ?? []);
-  absent.push(...former.filter((member) => isAbsent(member) && !hasMember(config, member.id)));
-  if (absent.length > 0) return blocked('state_unavailable', absent);
   return blocked('state_lost', roster.nodesThatAre('lost', 'behind'));
 }
 
