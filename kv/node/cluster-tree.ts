@@ -1,7 +1,6 @@
 /**
- * The part of a node that belongs to the cluster, as one process tree on the node's system thread: a root process that
- * holds the boot record's folder, and under it a supervisor of the cluster's process and the buckets. The root answers
- * when the tree stands, or with the error that kept it from it.
+ * The store's process tree on the node's system thread. A root process starts a supervisor for the cluster service and
+ * the buckets. After the supervisor has ended, the root waits until the data directory is unlocked.
  */
 import {
   Exit,
@@ -10,13 +9,12 @@ import {
   isPid,
   isTagged,
   QuorateError,
-  tuple,
   type Atom,
   type LocalNode,
   type Pid,
   type Self,
 } from '../../runtime/index.ts';
-import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2 } from '../../runtime/internal.ts';
+import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2, type PlainError } from '../../runtime/internal.ts';
 import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import type { BucketContext } from '../bucket/context.ts';
@@ -39,9 +37,9 @@ const CLUSTER_STARTED: Atom = nameAtom('$clusterStarted');
 const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
 const STOP: Atom = nameAtom('$clusterStop');
 const STOPPED: Atom = nameAtom('$clusterStopped');
-/** Trees are gone in far less; it keeps a program from waiting for ever for what went wrong. */
+/** A tree stops much faster than this. The limit keeps a stuck tree from blocking the application's shutdown. */
 const STOP_MS = 30_000;
-/** How much longer the root is waited for. */
+/** How long the root or the cluster service may take to respond. */
 const ROOT_MS = 15_000;
 
 export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
@@ -50,11 +48,11 @@ export interface TreeOptions {
   readonly options: CheckedClusterOptions;
   readonly buckets: readonly BucketSpec[];
   readonly storage: StorageKind;
-  /** Null: this node keeps no locks. */
+  /** Null if this node runs no lock server. */
   readonly locks: LockTimes | null;
 }
 
-/** The root process, when its tree stands. Rejects with what kept it from it, and with `timeout`. */
+/** Resolves to the root process once the tree is running. Rejects with the cause of a failed start, or `timeout`. */
 export async function startClusterRoot(node: LocalNode, tree: TreeOptions, log?: Log): Promise<Pid> {
   const { systemThread, name } = node;
   const answer = await runProcess(node.scheduler, async (self) => {
@@ -68,16 +66,19 @@ export async function startClusterRoot(node: LocalNode, tree: TreeOptions, log?:
     self.monitor(root);
     const given = await watchStart(self, log);
     if (!(given instanceof QuorateError)) return given;
-    await giveUp(self, root);
+    await abandonStart(self, root);
     throw given;
   });
   if (isTagged(answer, CLUSTER_STARTED, 2)) return answer[1] as Pid;
-  if (isTagged(answer, CLUSTER_FAILED, 3)) throw new QuorateError(String(answer[1]), String(answer[2]));
+  if (isTagged(answer, CLUSTER_FAILED, 2)) {
+    const { code, message, details } = answer[1] as PlainError;
+    throw new QuorateError(code, message, { details });
+  }
   throw nodeError('cluster_service_exited', { node: name });
 }
 
-/** The root is given time to release its folder. */
-async function giveUp(self: Self, root: Pid): Promise<void> {
+/** Kills the supervisor first, so that the root has time to wait for the data directory to be unlocked. */
+async function abandonStart(self: Self, root: Pid): Promise<void> {
   const supervisor = await self.receive(isPid, { timeoutMs: 0, otherwise: null });
   self.exit(supervisor ?? root, Exit.kill);
   await self.receive(isDown(self.monitor(root)), { timeoutMs: ROOT_MS, otherwise: null });
@@ -85,8 +86,8 @@ async function giveUp(self: Self, root: Pid): Promise<void> {
 }
 
 /**
- * Body of the root process. `starter` gets the pid of the supervisor, and at last `{$clusterStarted, Root}` or
- * `{$clusterFailed, Code, Message}`.
+ * The body of the root process. `starter` gets the pid of the supervisor, followed by `{$clusterStarted, Root}` or
+ * `{$clusterFailed, Error}`.
  */
 export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions): Promise<void> {
   self.trapExit(true);
@@ -96,9 +97,8 @@ export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions
   try {
     supervisor = await startTree(self, starter, tree);
   } catch (error) {
-    await release(self);
-    const { code, message } = whyFailed(error);
-    self.send(starter, tuple(CLUSTER_FAILED, code, message));
+    await untilUnlocked(self);
+    self.send(starter, tuple2(CLUSTER_FAILED, whyFailed(error)));
     return;
   }
   self.send(starter, tuple2(CLUSTER_STARTED, self.pid));
@@ -107,13 +107,13 @@ export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions
     (isTagged(message, STOP, 2) && isPid(message[1])) || isEnd(message);
   const message = await self.receive(isStop);
   if (!isEnd(message)) await endTree(self, supervisor);
-  await release(self);
+  await untilUnlocked(self);
   if (isEnd(message)) self.exit(message.reason);
   self.send(message[1] as Pid, STOPPED);
 }
 
 /** A hanging disk keeps the directory locked, but it must not keep the node from stopping. */
-export async function release(self: Self): Promise<void> {
+export async function untilUnlocked(self: Self): Promise<void> {
   const { scheduler } = innerOf(self);
   await settlesInTime(replicaClosed(scheduler), scheduler.env);
 }
@@ -131,7 +131,6 @@ export async function leave(self: Self): Promise<void> {
     await ClusterServer.call(service, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
 }
 
-/** However it ends, the record is released after it. */
 async function endTree(self: Self, supervisor: Pid): Promise<void> {
   try {
     await Supervisor.stop(supervisor, Exit.shutdown, { self, timeoutMs: STOP_MS });
@@ -140,10 +139,7 @@ async function endTree(self: Self, supervisor: Pid): Promise<void> {
   }
 }
 
-/**
- * Ends the tree and releases the record; resolves when it is done, or takes too long: the node's end is the end of
- * both.
- */
+/** Hands off, stops the tree and unlocks the data directory. It resolves after a timeout even if the tree is stuck. */
 export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise<void> {
   await leave(self).catch(() => log?.({ code: 'handoff_skipped' }));
   const ref = self.monitor(root);
@@ -177,9 +173,9 @@ function startTree(self: Self, starter: Pid, { options, storage, buckets, locks 
   return Supervisor.startLink(init, { self });
 }
 
-/** What a start failed for: a StartError only says that it did. */
-function whyFailed(error: unknown): { readonly code: string; readonly message: string } {
+/** A `StartError` only says that a child has failed to start. Its cause says why. */
+function whyFailed(error: unknown): PlainError {
   const why = error instanceof StartError ? (error.cause ?? error) : error;
-  const { code, message } = why as { readonly code?: unknown; readonly message?: unknown };
-  return { code: typeof code === 'string' ? code : 'start_failed', message: String(message) };
+  const { code, message, details = {} } = why as Partial<PlainError>;
+  return { code: typeof code === 'string' ? code : 'start_failed', message: String(message), details };
 }

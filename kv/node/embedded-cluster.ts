@@ -15,7 +15,7 @@ import {
 import { ClusterServer, type ClusterArgs } from '../membership/cluster-server.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
-import { leave, release } from './cluster-tree.ts';
+import { leave, untilUnlocked } from './cluster-tree.ts';
 
 /** The state is the pid of the service. */
 export class EmbeddedCluster extends GenServer<Pid, AnyCall, never, unknown, ClusterArgs> {
@@ -28,7 +28,7 @@ export class EmbeddedCluster extends GenServer<Pid, AnyCall, never, unknown, Clu
     try {
       return Next.ok(await ClusterServer.startLink(args, { self, name: CLUSTER.name }));
     } catch (error) {
-      await release(self);
+      await untilUnlocked(self);
       if (!(error instanceof StartError)) throw error;
       return Next.fail(error.reason);
     }
@@ -44,6 +44,6 @@ export class EmbeddedCluster extends GenServer<Pid, AnyCall, never, unknown, Clu
     // Both calls fail if the service has already exited.
     await leave(self).catch(() => undefined);
     await GenServer.stop(service, Exit.shutdown, { self }).catch(() => undefined);
-    await release(self);
+    await untilUnlocked(self);
   }
 }

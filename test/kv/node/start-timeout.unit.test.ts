@@ -1,21 +1,26 @@
-/** Starts and stops of a node whose disk is slow, or does not answer at all: no program waits for ever. */
+/** A node whose disk is slow starts, and a disk that hangs blocks neither a start nor a stop indefinitely. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createMemoryStorage, startQuorate, type Quorate, type RecordStorage } from '../../../kv/index.ts';
+import { startQuorate, type Quorate } from '../../../kv/index.ts';
+import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
+import { Random } from '../../../kv/testing/random.ts';
+import { LogRecorder } from '../../kit/log.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
 import { errorWith } from '../../kit/errors.ts';
 
-function start(env: VirtualEnv, storage: RecordStorage): Promise<Quorate> {
+/** Each file operation first waits for `delay`, which gets the path of its directory. */
+function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log = new LogRecorder()): Promise<Quorate> {
+  const folder = (path: string) => new FaultyDisk(new Random(1)).open(() => delay(path));
   return startQuorate({
     name: 'n1@127.0.0.1',
     cookie: 'late',
     clusterSize: 1,
     threads: 0,
-    env,
-    recordStorage: storage,
+    env: Object.assign(env, { folder }),
+    dataDir: '/data',
     transport: new MemoryNetwork({ env }).transport(),
-    logger: false,
+    logger: log.logger,
   });
 }
 
@@ -30,40 +35,35 @@ async function outcomeOf<T>(env: VirtualEnv, promise: Promise<T>): Promise<T | E
   return seen[0] as T | Error;
 }
 
-function never<T>(): Promise<T> {
-  return new Promise<T>(() => undefined);
-}
+const NEVER = new Promise(() => undefined);
 
-test('a node whose disk takes seconds to save the boot record starts all the same, and its status is followed', async () => {
+test('a node starts and reaches its quorum although each file operation takes a second', async () => {
   const env = new VirtualEnv();
-  const memory = createMemoryStorage();
-  const save: RecordStorage['save'] = async (record) => {
-    await new Promise<void>((resolve) => void env.setTimer(7000, resolve));
-    await memory.save(record);
-  };
-  const quorate = await outcomeOf(env, start(env, { ...memory, save }));
+  const slowly = (): Promise<void> => new Promise((resolve) => void env.setTimer(1000, resolve));
+  const log = new LogRecorder();
+  const quorate = await outcomeOf(env, start(env, slowly, log));
   assert.ok(!(quorate instanceof Error), String(quorate));
+  assert.ok(log.has('store_start_slow', { step: /\/data$/ }), log.describe());
   await env.until(() => quorate.status?.hasQuorum === true, 'the quorum', 120_000);
   await outcomeOf(env, quorate.stop());
 });
 
-test('a start whose boot record is never read or saved rejects, and says what it waited for', async () => {
-  const memory = createMemoryStorage();
-  let env = new VirtualEnv();
-  const noLoad = await outcomeOf(env, start(env, { ...memory, place: '/state', load: never }));
-  errorWith('timeout', { condition: 'store_start_timeout', timeoutMs: 60_000, waitingFor: /\/state$/ })(noLoad);
-  env = new VirtualEnv();
-  const save: RecordStorage['save'] = (record) => (record.boots === 0 ? memory.save(record) : never());
-  const noSave = await outcomeOf(env, start(env, { ...memory, save }));
-  assert.match(
-    String(noSave),
-    /bucket PaxosKV has waited 20000 ms to start: .*the disk has not answered.*start again then$/,
-  );
-});
+for (const hanging of ['/data', '/data/buckets']) {
+  test(`a start rejects and names the data directory if ${hanging} hangs`, async () => {
+    const env = new VirtualEnv();
+    const starting = start(env, async (path) => path === hanging && NEVER);
+    errorWith('state_unusable', { condition: 'directory_unusable', path: '/data' })(await outcomeOf(env, starting));
+  });
+}
 
-test('a stop ends although the boot record is never released', async () => {
+test('a stop finishes although the disk hangs', async () => {
   const env = new VirtualEnv();
-  const quorate = await outcomeOf(env, start(env, { ...createMemoryStorage(), release: never }));
+  let isHanging = false;
+  const starting = start(env, async () => isHanging && NEVER);
+  const quorate = await outcomeOf(env, starting);
   assert.ok(!(quorate instanceof Error), String(quorate));
+  await outcomeOf(env, quorate.ready());
+  isHanging = true;
+  await outcomeOf(env, quorate.kv.put('key', 1, { timeoutMs: 100 }));
   assert.equal(await outcomeOf(env, quorate.stop()), undefined);
 });
