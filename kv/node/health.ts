@@ -1,6 +1,6 @@
 /**
- * What an orchestrator asks a node. Being alive is never about the quorum: whoever restarts all nodes because a quorum
- * is missing empties the store.
+ * The answers to an orchestrator's probes. Liveness never depends on the quorum: restarting nodes does not bring a
+ * quorum back, and it would empty a memory cluster.
  */
 import type { LocalNode } from '../../runtime/index.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
@@ -9,13 +9,14 @@ import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
 
 export interface Health {
-  /** The node's part of the store runs or starts, and its thread has not stood still for 30 s. Else restart it. */
+  /** False if the store has exited, or its thread has been unresponsive for 30 s. The node should be restarted then. */
   readonly live: boolean;
-  /** It was ready once since it started. */
+  /** The node has been ready at least once. */
   readonly started: boolean;
   /**
-   * A quorum answers, and this node votes if it has a seat: requests can be sent here. For the first time only when no
-   * other merges either, so that the next node can be deployed. It stays so for three seconds while seats change.
+   * Requests can be sent to this node: a quorum answers, and the node is not catching up. It first becomes true only
+   * when no vote is changing hands, so that the next node can be deployed. It stays true for the first three seconds
+   * of a state transfer.
    */
   readonly ready: boolean;
   /** What the node is waiting for, as `{ code, message, ...fields }`. It is empty when all is well. */

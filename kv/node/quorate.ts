@@ -74,40 +74,40 @@ import { StoreKeeper } from './store-keeper.ts';
 export interface Quorate {
   readonly node: LocalNode;
   /**
-   * The functions of the store as this node's, for programs that run several. With one node the imported ones are the
-   * same. Locks, singletons and schedules are those of the node in whose `node.run` they are used.
+   * The store's functions bound to this node, for applications that run several nodes. With one node, the imported
+   * functions do the same. Locks, singletons and schedules use the node in whose `node.run` they are called.
    */
   readonly kv: typeof PaxosKV;
   readonly registers: typeof Register;
   readonly versions: typeof Versions;
-  /** As this node sees it now. */
+  /** The cluster as this node currently sees it. */
   readonly status: ClusterStatus | null;
   /** @throws `badarg` for an unknown event */
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   off<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   /**
-   * Resolves when this node does all that it is there for: each of its buckets answers, `{ global }` names work, this
-   * node votes if it has a seat or one is free for it, and no other member is still merging. No operation answers
-   * `no_quorum` after that while the same members stay, and the next node of a rolling restart may be stopped, unless
-   * one is down or cannot write: this one too may serve as a client while its folder is full (`status.waits` says so).
-   * Rejects with `timeout`, saying what is awaited, `aborted`, `stopped`, and `invalid_value`; without `timeoutMs` it
-   * waits for ever.
+   * Resolves when each of this node's buckets answers, `{ global }` names work, and no vote is changing hands. If a
+   * vote is available for this node, the node has taken it by then. The next node of a rolling restart may be stopped
+   * afterwards, unless a member is missing or its disk has failed (see `status`).
+   *
+   * Rejects with `timeout`, which says what the node is waiting for, `aborted`, `stopped` and `invalid_value`. Without
+   * `timeoutMs` it waits indefinitely.
    */
   ready(options?: WaitOptions): Promise<Ready>;
   /**
-   * Resolves when more than half of the cluster's nodes are connected, which is before the store answers: wait for
-   * `ready` to use it. Rejects with `timeout`, saying what is awaited, and `stopped`.
+   * Resolves when a quorum of members is connected. The store may not answer yet, so wait for `ready` to use it.
+   * Rejects with `timeout`, which says what the node is waiting for, and `stopped`.
    */
   waitForQuorum(options?: { readonly timeoutMs?: number }): Promise<ClusterStatus>;
-  /** What an orchestrator asks: whether this program is to be restarted, and whether requests can be sent to it. */
+  /** For an orchestrator's probes: whether the application should be restarted, and whether it can take requests. */
   health(): Health;
-  /** Counts, durations and sizes: the store's since its processes started, and of each thread. */
+  /** The counts, durations and sizes of the store and of each thread. */
   metrics(): Promise<Metrics>;
-  /** The same in the text format of Prometheus. */
+  /** The metrics in the Prometheus text format. */
   metricsText(): Promise<string>;
   /**
-   * Serves a page that shows the whole cluster, live, and ends with the node. Only this machine reaches it, and whoever
-   * has its `url`; it only reads.
+   * Serves a live, read-only dashboard of the whole cluster until the node stops. By default it is reachable only from
+   * this machine, and only with its `url`.
    *
    * ```ts
    * console.log((await quorate.observe()).url);
@@ -116,16 +116,19 @@ export interface Quorate {
    * Rejects with `badarg`, `port_in_use`, `stopped` and `aborted`.
    */
   observe(options?: ObserveOptions): Promise<ObserverPage>;
-  /** Hands over, ends the node and gives the boot record free. An uncaught error meanwhile is thrown after that. */
+  /**
+   * Shuts down gracefully: hands off actors, stops the node and unlocks the data directory. An uncaught error during
+   * the shutdown is thrown afterwards.
+   */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a node of the cluster. Called again in the same program, with the same options, it gives the node that runs:
- * so modules that are evaluated again (Next.js in development) go on with theirs.
+ * Starts a node of the cluster. A second call with the same options returns the running node, so modules that are
+ * evaluated again (Next.js in development) keep their node.
  *
- * Rejects with `badarg`, with what `LocalNode.start` rejects with (`name_taken`, `port_in_use`, ...), `state_in_use`,
- * `state_damaged`, `state_foreign`, `state_unusable`, and `timeout`, saying what the start waited for.
+ * Rejects with `badarg`, the errors of `LocalNode.start` (`name_taken`, `port_in_use`, ...), `state_in_use`,
+ * `state_damaged`, `state_foreign`, `state_unusable` and `timeout`.
  *
  * ```ts
  * const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret' });
@@ -174,7 +177,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0]?.message)),
   };
   let probes: Server | null = null;
-  // simulated nodes live in other worlds than this program's signals
+  // The signals of this OS process do not concern simulated nodes.
   const takesSignals = isStoppedBySignals && options.env === undefined;
   const onStarted = takesSignals ? endOnSignals() : null;
   try {
@@ -238,7 +241,7 @@ class RunningQuorate implements Quorate {
     this.#finder = finder;
     node.afterStop(() => probes?.close());
     node.afterStop(() => forget(this));
-    // for who stops only the node; not awaited, as that stop waits for the node's
+    // The application may stop only the node. This is not awaited, because `stop` itself waits for the node.
     node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {
       this.status = status;
@@ -265,7 +268,7 @@ class RunningQuorate implements Quorate {
     this.node.spawn(runAnchor, { name: ANCHOR });
     if (this.#finder !== null) this.#look(this.#finder);
     await this.#store.start();
-    // it need not wait for its next look
+    // Wakes the follower before its next poll.
     this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await runProcess(this.node.scheduler, (self) => startNamesServer(self));
@@ -326,7 +329,7 @@ class RunningQuorate implements Quorate {
     return this.#store.trouble === null && isAnswered && this.#explainBuckets().length === 0;
   }
 
-  /** What no status tells. */
+  /** The reasons that the cluster status does not contain. */
   #explainBuckets(): HealthReason[] {
     const restarting = this.#trouble === null ? explainRestarting(this.node, this.#tree.buckets) : [];
     return [...restarting, ...explainForeign(this.node, this.#foreign)];
@@ -342,7 +345,7 @@ class RunningQuorate implements Quorate {
   }
 
   health(): Health {
-    this.#noteReady(); // no status tells of buckets that are not the cluster's
+    this.#noteReady(); // No status event announces that a Redis bucket has become available.
     const ofCluster = this.status?.conditions.map(healthReason);
     const waits = this.#trouble === null ? (ofCluster ?? STARTING.waits) : [this.#trouble];
     return {
@@ -363,7 +366,7 @@ class RunningQuorate implements Quorate {
       reader,
       [...buckets, ...more].map(({ bucket }) => bucket),
     );
-    // a store that is away tells of no change
+    // A store that is down cannot update the status.
     const foreign = explainForeign(this.node, more).map(({ message }) => message);
     const waits = this.#trouble === null ? [...(this.status?.waits ?? []), ...foreign] : [this.#trouble.message];
     const away = this.#trouble === null && foreign.length === 0 ? {} : { hasQuorum: false, waits };

@@ -1,4 +1,4 @@
-/** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
+/** Waits until a node is fully in service. A rolling restart waits for this before it stops the next node. */
 import { hasCode, type Self } from '../../runtime/index.ts';
 import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
@@ -7,7 +7,7 @@ import { waitForBucket } from '../operations/wait-for-bucket.ts';
 import { Cluster } from './cluster.ts';
 import { nodeStoreError } from './error-messages.ts';
 
-/** A bucket that has answered before gets so long: else it would be blamed for what the time was spent on. */
+/** The least timeout for a bucket that has answered before. Otherwise the error would name it instead of the cause. */
 const PROBE_MS = 250;
 const PASSING = ['timeout', 'no_cluster', 'stopped'];
 
@@ -18,7 +18,7 @@ export interface Ready {
 
 /** Called in a process of the node; `buckets` are those that it runs. Rejects as `waitForBucket`. */
 export async function whenReady(self: Self, buckets: readonly string[], options: WaitOptions): Promise<Ready> {
-  // without `implicitSelf` the first node of the program would be asked
+  // Without `implicitSelf`, the application's first node would be asked instead of this one.
   if (findScheduler() !== innerOf(self).scheduler) return runAs(self, () => whenReady(self, buckets, options));
   const read = readWaitOptions(DEFAULT_BUCKET, options);
   if (!read.ok) throw nodeStoreError('invalid_ready_option', 'not-applied', { path: read.path, why: read.message });
@@ -30,7 +30,7 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
       const timeoutMs = Math.max(leastMs, deadline - env.now());
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
-    // its thread may stand still for longer than a call waits, or be replaced
+    // The system thread may be replaced, or be blocked for longer than a call waits.
     const status = await Cluster.status().catch((error: unknown) => {
       if (!PASSING.some((code) => hasCode(error, code)) || env.now() >= deadline) throw error;
     });

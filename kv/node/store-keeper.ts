@@ -1,6 +1,6 @@
 /**
- * Keeps the store of a node running, from the thread that started the node. A system thread that dies takes the tree
- * with it: that is started again, as after a restart of the program. One that gave up by itself is not.
+ * Keeps the store of a node running, from the thread that started the node. If the system thread dies, the store's tree
+ * is started again on its replacement, as after a restart of the application. A tree that exits by itself stays down.
  */
 import {
   distChannel,
@@ -34,27 +34,29 @@ import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-t
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 
 const AGAIN_MS = 1000;
-/** A thread that stands still for so long answers no request; and for so long, it will hardly go on. */
+/** The node is not ready once its system thread has been unresponsive for this long. */
 export const UNREADY_MS = 2000;
+/** After this long the thread is unlikely to recover, so the node is not live either. */
 const DEAD_MS = 30_000;
-/** A node that stops has half a minute for all of it. */
+/** During shutdown an unresponsive thread is killed sooner, because orchestrators allow about 30 s in total. */
 const STOP_STUCK_MS = 10_000;
 
 export class StoreKeeper {
-  /** Why there is no store now, after there was one. */
+  /** Why the store is down; null while it runs, and before its first start. */
   #ended: HealthReason | null = null;
   readonly #node: LocalNode;
   readonly #tree: TreeOptions;
   readonly #log: Log;
-  /** While they are there, callers and watchers wait for a bucket instead of taking it for stopped. */
+  /** While these placeholders live, callers and watchers wait for a bucket instead of treating it as stopped. */
   #standIns: Pid[] = [];
   #root: Pid | null = null;
-  /** One after the other: a start whose thread is lost under it may come about on the next one. */
+  /** Restarts run in sequence, because a start whose thread is lost may still succeed on the next thread. */
   #starts: Promise<void> = Promise.resolve();
   #unsubscribe: (() => void) | null = null;
   #threadsLost = 0;
-  /** It is being started again, and that has not failed: a restart of the program would not be quicker. */
-  #isGettingOn = false;
+  /** A restart is in progress and has not failed. Restarting the application would not be faster. */
+  #isRestarting = false;
+  /** No other node has ever been part of the cluster. */
   #wasAlone = true;
   #isStopping = false;
   #isStopped = false;
@@ -90,21 +92,21 @@ export class StoreKeeper {
     });
   }
 
-  /** It is in the log already. */
+  /** The runtime has already logged these failures. */
   readonly #onDist = ({ node, code, detail }: DistReport): void => {
     const isRestartFailure = code === 'thread_restart_failed' || code === 'network_restart_failed';
     if (node === this.#node.name && isRestartFailure && this.#ended !== null)
       this.#ended = healthReason({ code: 'store_thread_down', detail: String(detail) });
   };
 
-  /** Why the store does not answer now, after it did. */
+  /** Why the store has stopped answering, or null. */
   get trouble(): HealthReason | null {
     const blocked = this.#stuckFor(UNREADY_MS);
     return this.#ended ?? (blocked && healthReason({ code: 'store_thread_blocked', ...blocked }));
   }
 
   get isLive(): boolean {
-    return !this.#isStopped && (this.#ended === null || this.#isGettingOn) && this.#stuckFor(DEAD_MS) === null;
+    return !this.#isStopped && (this.#ended === null || this.#isRestarting) && this.#stuckFor(DEAD_MS) === null;
   }
 
   #stuckFor(ms: number): Blocked | null {
@@ -113,11 +115,11 @@ export class StoreKeeper {
   }
 
   onStatus({ members, nonVoters, clusterSize, waits }: ClusterStatus): void {
-    if (this.#isGettingOn && this.#ended !== null) this.#ended = healthReason({ code: 'store_restarting', waits });
+    if (this.#isRestarting && this.#ended !== null) this.#ended = healthReason({ code: 'store_restarting', waits });
     this.#wasAlone &&= clusterSize === 1 && [...members, ...nonVoters].every((name) => name === this.#node.name);
   }
 
-  /** Says so when that part of the store ends. */
+  /** Reports the exit of a part of the store. */
   watch(part: Pid): void {
     const isRoot = part === this.#root;
     this.#node.spawn(async (self) => {
@@ -125,7 +127,7 @@ export class StoreKeeper {
       const { reason } = await self.receive(isDown(self.monitor(part)));
       const comesBack = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
       if (isRoot && !comesBack) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
-      this.#complain({ code: 'store_exited', reason: explainReason(reason).text, willRestart: comesBack });
+      this.#reportFailure({ code: 'store_exited', reason: explainReason(reason).text, willRestart: comesBack });
     });
   }
 
@@ -135,23 +137,23 @@ export class StoreKeeper {
     const root = this.#root;
     if (root === null || this.#isStopped) return;
     if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
-    const look = repeat(AGAIN_MS, () => this.#endIfStuck());
+    const watchdog = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {
       if (this.#tree.locks !== null) {
-        // each waits for answers in a process of its own
+        // Each of them receives its answers in a process of its own.
         await Promise.all([leaveNames, drainLocks].map((leave) => runProcess(this.#node.scheduler, leave)));
         await runProcess(this.#node.scheduler, (self) => drainLocks(self, true));
       }
       await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#log));
     } catch (error) {
-      // these processes end with a node that is stopped under them
+      // These processes are killed if the node is stopped meanwhile.
       if (!this.#node.isStopping) throw error;
     } finally {
-      look.cancel();
+      watchdog.cancel();
     }
   }
 
-  /** Then nobody waits for it any more. */
+  /** Killing the thread ends every wait for its processes. */
   #endIfStuck(): void {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
@@ -167,32 +169,32 @@ export class StoreKeeper {
 
   async #startAgain(): Promise<void> {
     const { options } = this.#tree;
-    // a record in memory went with the thread, and `bootstrap: 'new'` is not true any more
+    // Without a data directory the hard state was lost with the thread. Bootstrapping again would split the cluster.
     const mayFound = options.mayFound && (options.dataDir !== null || this.#wasAlone);
     const node = this.#node;
-    this.#isGettingOn = true;
-    let isSpoilt = false;
+    this.#isRestarting = true;
+    let needsNewThread = false;
     for (const lost = this.#threadsLost; lost === this.#threadsLost && !this.#isStopping && !node.isStopping;) {
       if (this.#root !== null && node.isAlive(this.#root)) return;
-      if (isSpoilt) return node.killThread(node.systemThread);
+      if (needsNewThread) return node.killThread(node.systemThread);
       try {
         return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
       } catch (error) {
-        this.#complain({ code: 'store_restart_failed', detail: (error as Error).message });
-        // Node never loads again in a thread what it could not load once, as for want of file handles
-        isSpoilt = hasCode(error, 'module_failed');
+        this.#reportFailure({ code: 'store_restart_failed', detail: (error as Error).message });
+        // Node.js never retries a module that failed to load in a thread, for example for lack of file descriptors.
+        needsNewThread = hasCode(error, 'module_failed');
       }
       await sleep(realEnv, AGAIN_MS, true);
     }
   }
 
-  #complain(event: EventOf<StoreFailureFields>): void {
+  #reportFailure(event: EventOf<StoreFailureFields>): void {
     if (this.#isStopping) return;
     const reason = healthReason(event);
     // File names, which follow in parentheses, differ from one attempt to the next.
     if (reason.message.split('(')[0] !== this.#ended?.message.split('(')[0]) this.#log(event);
     this.#ended = reason;
-    this.#isGettingOn = false;
+    this.#isRestarting = false;
   }
 }
 
