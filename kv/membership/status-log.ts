@@ -4,7 +4,7 @@ import { CONDITIONS, type ClusterLogEvent, type Condition, type QuorumFields } f
 import { isAnswered, membersIn, type ClusterStatus } from './status.ts';
 
 /** A healthy start reaches its quorum within this time, so the steps on the way are not logged. */
-const STARTUP_MS = 5000;
+export const STARTUP_MS = 5000;
 const PASSING_MS = 1000;
 
 export class StatusLog {

@@ -12,8 +12,8 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { inProcess } from '../../kit/scheduler.ts';
 
 function configOf(epoch: number): Config {
-  const members = ['a', 'b', 'c'].map((name) => ({ name, id: name, boot: 1 }));
-  return { cluster: 'c', epoch, seats: 3, members, mergeSize: 2, uniform: true, mergeAll: false, prev: null };
+  const members = ['a', 'b', 'c'].map((name) => ({ name, id: name }));
+  return { cluster: 'c', epoch, size: 3, members, syncEpoch: 1, resetEpoch: 0, prev: null };
 }
 
 /** Beats at that time, which the members at these places answer. */
@@ -41,7 +41,7 @@ test('what was heard holds on when the own member stops voting for a moment, as 
 
 test('the only member does not vouch for the time in which it stood still and was replaced', () => {
   const pulse = new Pulse();
-  pulse.setConfig({ ...configOf(1), seats: 1, members: configOf(1).members.slice(0, 1) }, [], 0);
+  pulse.setConfig({ ...configOf(1), size: 1, members: configOf(1).members.slice(0, 1) }, [], 0);
   beat(pulse, 0, 100, []);
   pulse.setConfig(configOf(2), [], 3100);
   assert.equal(pulse.base(3100), 100);
@@ -77,7 +77,7 @@ function startBeating(self: Self, t: TestContext) {
   const shared = { bucket: 'b', env: realEnv, acceptor: null };
   const heartbeat = new Heartbeat(shared, sending, { ...LOCK_TIMES, beatMs: 1 }, beaters);
   const config = configOf(1);
-  heartbeat.onView({ bucket: 'b', me: null, configs: [config], present: config.members } as unknown as BucketView);
+  heartbeat.onView({ bucket: 'b', me: null, config, present: config.members } as unknown as BucketView);
   heartbeat.start();
   t.after(() => heartbeat.stop());
   const beats = (): Beat[] => all.filter(({ seal }) => seal === all[0]?.seal);

@@ -37,9 +37,9 @@ async function holder(number: number, key: unknown): Promise<{ readonly pid: Pid
 /** Who holds the lock or waits for it, as the first node's acceptor has it. */
 function queueLength(key: unknown): number {
   const encoded = encodeKey(key);
-  const table = localBucket(cluster.nodes[0].node.scheduler, LOCK_BUCKET)?.table;
-  assert.ok(encoded.ok && table !== undefined);
-  return ticketsOf(table.core?.keys.get(encoded.value)?.cell ?? null).length;
+  const acceptor = localBucket(cluster.nodes[0].node.scheduler, LOCK_BUCKET)?.acceptor;
+  assert.ok(encoded.ok && acceptor);
+  return ticketsOf(acceptor.core.keys.get(encoded.value)?.cell ?? null).length;
 }
 
 /** Asks without waiting whether somebody has the lock. */

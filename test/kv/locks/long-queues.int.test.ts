@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TicketWatch } from '../../../kv/bucket/acceptor/ticket-watch.ts';
-import type { Needs } from '../../../kv/bucket/context.ts';
 import { createAcceptor, stepAcceptor } from '../../../kv/paxos/acceptor.ts';
 import { makeCell } from '../../../kv/paxos/change.ts';
 import { countObservations } from '../../../kv/paxos/decide.ts';
@@ -24,9 +23,9 @@ test(
   'thousands of tickets are replaced, end and are counted in linear time',
   inProcess((self, { env }) =>
     assertLinearFar(2000, async (count) => {
-      const core = { ...createAcceptor({ name: self.node, id: 'r1', boot: 1 }, false), epoch: 1, active: true };
+      const core = { ...createAcceptor({ name: self.node, id: 'r1' }, false), epoch: 1, active: true };
       const witness = { core, effects: [], turns: new Turns(env, self.signal), carryOut: () => undefined };
-      const watch = new TicketWatch({ env } as Needs<'env' | 'table'>, self, witness);
+      const watch = new TicketWatch({ env } as ConstructorParameters<typeof TicketWatch>[0], self, witness);
       const holder = self.spawn(() => undefined);
       const accept = (round: number): Cell => {
         const cell = queueOf(count, holder, self.pid, round);

@@ -4,6 +4,7 @@ import cluster from 'node:cluster';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { hasReason } from '../../kit/log.ts';
 import { freePort } from '../../kit/ports.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { badarg } from '../../kit/errors.ts';
@@ -14,16 +15,17 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
       { listen: { host: '' } },
       { epmd: { host: '' } },
       { health: { port: 0, host: '' } },
-      { dataDir: '~/state', recordStorage: undefined as never },
+      { dataDir: '~/state' },
     ])
       await assert.rejects(nodes.start(1, slip), badarg({ argument: 'dataDir' in slip ? 'dataDir' : /\.host$/ }));
   }));
 
-test('a cookie with a line end, and founders that were guessed wrongly, are named', () =>
+test('a cookie with a line end, and initial members that were guessed wrongly, are named', () =>
   withInside(async (nodes) => {
     const web = await nodes.start(1, { name: 'web01@127.0.0.1', cookie: 'secret\n' });
     assert.ok(nodes.logged.has('cookie_has_whitespace'));
-    await assert.rejects(web.waitForQuorum({ timeoutMs: 1000 }), /none of web1@.* as founders/);
+    await assert.rejects(web.waitForQuorum({ timeoutMs: 100 }), { code: 'timeout' });
+    assert.ok(hasReason(web, 'cluster_not_found', { nodes: /^web1@/ }));
   }));
 
 test('workers of node:cluster do not answer for each other', async (t) => {

@@ -83,7 +83,7 @@ test('a deleted working directory is named, with the way out', async (t) => {
     console.log((await quorate.ready()).role);
     await quorate.stop();
   `;
-  assert.match(await runWithFewHandles(t, program), /working_directory_deleted\nmember\n$/);
+  assert.match(await runWithFewHandles(t, program), /working_directory_deleted\nvoter\n$/);
 });
 
 test('a start with too few handles blames no thread and no module', async (t) => {

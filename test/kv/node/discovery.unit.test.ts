@@ -6,7 +6,6 @@ import { finderOf, isDiscovery, type Resolvers } from '../../../kv/node/discover
 import { withInside } from '../kit/cluster-inside.ts';
 import { until } from '../../kit/wait.ts';
 import { badarg } from '../../kit/errors.ts';
-import { reasonMessages } from '../../kit/log.ts';
 
 const resolvers: Resolvers = {
   addressesOf: async (host, family) => [`${host} ${family}a`, `${host} ${family}b`],
@@ -46,15 +45,15 @@ test('a node that is found later joins, and a function that fails is asked again
 test('a node without a cluster says that its lookup fails, or gives no names of nodes', () =>
   withInside(async (cluster) => {
     const lookups = [
-      [() => Promise.reject(new Error('ENOTFOUND peers')), /cannot be looked for: .*ENOTFOUND peers/],
-      [() => ['10.0.0.7:4369'], /cannot be looked for: .*join gave .*10.0.0.7:4369.* without ports/],
-      [() => null as never, /cannot be looked for: .*join gave null/],
-      [() => undefined as never, /cannot be looked for: .*join gave undefined/],
-      [() => [], /node of the cluster; the lookup of join finds no other node$/],
+      [() => Promise.reject(new Error('ENOTFOUND peers')), /ENOTFOUND peers/],
+      [() => ['10.0.0.7:4369'], /10.0.0.7:4369/],
+      [() => null as never, /null/],
+      [() => undefined as never, /undefined/],
+      [() => [], /no other node/],
     ] as const;
-    for (const [i, [join, words]] of lookups.entries()) {
+    for (const [i, [join, cause]] of lookups.entries()) {
       const quorate = await cluster.start(i + 1, { bootstrap: 'join', join });
-      await until(() => words.test(reasonMessages(quorate)));
+      await until(() => quorate.health().waits.some((one) => one.code === 'discovery_empty' && cause.test(one.detail)));
       await quorate.stop(); // or the next one would find it
     }
   }));

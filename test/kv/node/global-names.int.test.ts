@@ -160,7 +160,7 @@ test('without a quorum a name is neither given nor looked up, and a cast is lost
 
 const THREADS = 'threads@127.0.0.1';
 
-/** Two nodes, of which the first has worker threads and the only seat. */
+/** Two nodes, of which the first has worker threads and the only vote. */
 async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
   const epmd = { port: await freePort() };
   const both = {
@@ -168,20 +168,25 @@ async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
     epmd,
     clusterSize: 1,
     founders: [THREADS],
-    dataDir: null,
     logger: false,
   } as const;
-  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-names-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-names-'));
   const member = await startQuorate({
     ...both,
-    dataDir,
+    dataDir: join(directory, 'member'),
     name: THREADS,
     threads: 2,
     bootstrap: 'new',
     modules: startable(Counter),
   });
-  const client = await startQuorate({ ...both, name: 'client@127.0.0.1', threads: 0, bootstrap: 'join' });
-  t.after(async () => [await client.stop(), await member.stop(), rmSync(dataDir, { recursive: true })]);
+  const client = await startQuorate({
+    ...both,
+    dataDir: join(directory, 'client'),
+    name: 'client@127.0.0.1',
+    threads: 0,
+    bootstrap: 'join',
+  });
+  t.after(async () => [await client.stop(), await member.stop(), rmSync(directory, { recursive: true })]);
   await Promise.all([member.ready(), client.ready()]);
   return [member, client];
 }

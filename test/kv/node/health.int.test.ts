@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
-import { statusOf, type ClusterStatus, type MemberStatus } from '../../../kv/membership/status.ts';
+import { type ClusterStatus, type MemberStatus } from '../../../kv/membership/status.ts';
 import { PaxosKV, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { metricsText } from '../../../kv/node/metric-families.ts';
 import { servingUntil, STARTING } from '../../../kv/node/health.ts';
@@ -16,9 +16,7 @@ import { startProgram } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 import { assertAnswer } from '../../kit/answers.ts';
 import { settled, withInside } from '../kit/cluster-inside.ts';
-import { World } from '../kit/cluster-world.ts';
-import { withDisks } from '../kit/disks.ts';
-import { reasonCodes, reasonMessages } from '../../kit/log.ts';
+import { hasReason, reasonCodes } from '../../kit/log.ts';
 
 test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
   withInside(async (cluster) => {
@@ -50,7 +48,7 @@ test('a node is not ready while the proposer of one of its buckets restarts', ()
     await until(() => quorate.health().ready);
   }));
 
-test('a node for which a seat is free is not ready before it votes', () =>
+test('a node that will take a vacant vote is not ready before it votes', () =>
   withInside(async (cluster) => {
     const others = await cluster.startSettled(1, 2);
     const third = await cluster.start(3);
@@ -64,29 +62,16 @@ test('a node for which a seat is free is not ready before it votes', () =>
     assert.deepEqual([...whenStarted], [true]);
   }));
 
-test('but it does not wait for that seat while its own disk is full, or that of a member that has to agree', () => {
-  for (const full of ['nobody', 'n2', 'n3']) {
-    const world = new World({ seed: 1, isOrdered: true });
-    for (const name of ['n1', 'n2']) world.start(name);
-    world.run(5000);
-    world.start('n3');
-    const state = world.nodes.get('n3')?.state;
-    assert.ok(state);
-    world.runUntil(() => statusOf(state).takesSeat === true);
-    world.input(full, { kind: 'unsaved', why: 'its disk is full' });
-    world.run(5000);
-    const { takesSeat, members } = statusOf(state);
-    assert.deepEqual([takesSeat, members.includes('n3')], [undefined, full === 'nobody'], full);
-  }
-});
-
-test('a new client that is not ready names the member that it misses', () =>
+test('a new node that is expected to replace a missing member is not ready', () =>
   withInside(async (cluster) => {
     const [third] = await cluster.startSettled(3, 1, 2);
     await cluster.crash(third as Quorate);
-    const client = await cluster.start(4);
-    await until(() => reasonMessages(client).includes(`does not reach ${cluster.name(3)}: if it is not ready`));
-    assert.equal(client.health().ready, false);
+    const spare = await cluster.start(4);
+    await until(() => spare.status?.hasQuorum === true);
+    await assert.rejects(spare.ready({ timeoutMs: 500 }), { code: 'timeout', message: /replace/ });
+    assert.equal(spare.health().ready, false);
+    await cluster.start(3);
+    await until(() => spare.health().ready);
   }));
 
 test('the others stay ready while a member restarts', () =>
@@ -100,45 +85,35 @@ test('the others stay ready while a member restarts', () =>
     assert.deepEqual([...seen], [true]);
   }));
 
-test('but not for longer than three seconds while too few vote, and not at all when they are gone', () =>
+test('a node without enough voters stays ready for three seconds, but only during a state transfer', () =>
   withInside(async (cluster) => {
     const [first] = await cluster.startSettled(1, 2, 3);
     const status = first?.status as ClusterStatus;
     const untilMs = (state: MemberStatus['state'], formerMs: number, nowMs: number): number => {
-      const buckets = status.buckets.map((one) => ({
-        ...one,
-        members: one.members.map(({ name }) => ({ name, state })),
-      }));
-      return servingUntil({ ...status, buckets }, [{ bucket: 'PaxosKV' }], formerMs, nowMs);
+      const buckets = status.buckets.map((one) => ({ ...one, hasQuorum: state === 'voting' }));
+      const members = status.members.map((name) => ({ name, state }));
+      const configuration = status.configuration && { ...status.configuration, members };
+      return servingUntil({ ...status, buckets, configuration }, [{ bucket: 'PaxosKV' }], formerMs, nowMs);
     };
-    assert.equal(untilMs('merging', Infinity, 0), 3000);
-    assert.equal(untilMs('merging', 3000, 2000), 3000, 'news do not prolong it');
-    assert.equal(untilMs('restarted', Infinity, 0), -Infinity);
-    assert.equal(untilMs('merging', -Infinity, 0), -Infinity, 'who did not serve does not begin to');
-    assert.equal(untilMs('active', -Infinity, 0), Infinity);
+    assert.equal(untilMs('catching_up', Infinity, 0), 3000);
+    assert.equal(untilMs('catching_up', 3000, 2000), 3000, 'a new status does not extend it');
+    assert.equal(untilMs('missing', Infinity, 0), -Infinity);
+    assert.equal(untilMs('catching_up', -Infinity, 0), -Infinity, 'a node that was not serving does not start to');
+    assert.equal(untilMs('voting', -Infinity, 0), Infinity);
   }));
 
-test('a node whose disk is full says what it cannot write, how much that needs and what helps, and so do the others', () =>
+test('all nodes report a member whose disk is full, until it has recovered', () =>
   withInside(async (cluster) => {
-    const { disks, options } = withDisks();
-    const first = await cluster.start(1, options);
-    const others = await Promise.all([2, 3].map((number) => cluster.start(number, withDisks().options)));
-    await settled(first, ...others);
-    for (const disk of disks.values()) disk.freeBytes = disk.bytes;
-    assertAnswer(await others[0]?.kv.put('k', 'v'), { ok: true, value: 'v' });
-    const says = (node: Quorate | undefined, pattern: RegExp) => (): boolean =>
-      node?.health().waits.some(({ message }) => pattern.test(message)) === true;
-    const name = cluster.name(1);
-    await until(
-      says(
-        first,
-        /n1@\S+ does not vote, it cannot write to \S+ \(no space left\): it needs \d+ KB there, free some space/,
-      ),
+    const nodes = await cluster.startSettled(1, 2, 3);
+    const disk = cluster.disk('/n1/buckets');
+    disk.freeBytes = 0;
+    assertAnswer(await nodes[1]?.kv.put('k', 'v'), { ok: true, value: 'v' });
+    await until(() =>
+      nodes.every((node) => hasReason(node, 'disk_failed', { peer: cluster.name(1), detail: /no space left/ })),
     );
-    await until(says(others[1], new RegExp(`${name} cannot write to the disk there`)));
-    assert.ok(!says(first, /merge/)() && !says(others[1], /merge/)());
-    for (const disk of disks.values()) disk.freeBytes = Infinity;
-    await settled(first, ...others);
+    assert.ok(nodes.every((node) => node.health().ready));
+    disk.freeBytes = Infinity;
+    await settled(...nodes);
   }));
 
 test('metrics tell how long each connected node takes to answer, and how late the event loop was', () =>
@@ -247,7 +222,7 @@ test('probes and scrapes are answered over HTTP', () =>
     await quorate.node.run(async (self) => PaxosKV.put('of a process', String(self.pid)));
     const text = await (await ask('/metrics')).text();
     assert.match(text, /^quorate_quorum 1$/m);
-    assert.match(text, /^quorate_members\{bucket="PaxosKV",state="active"\} 1$/m);
+    assert.match(text, /^quorate_members\{state="voting"\} 1$/m);
     const count = /^quorate_operation_seconds_count\{bucket="PaxosKV",kind="put",outcome="ok"\} (\d+)$/m;
     assert.equal(Number(count.exec(text)?.[1]), 6);
     assert.match(text, /^quorate_keys\{bucket="Paxtor"\} \d+$/m);

@@ -10,6 +10,7 @@ import {
   type HealthReasonFields,
   type NodeLogFields,
 } from '../../../kv/node/log-messages.ts';
+import { DIAL_HINTS, type ConditionFields } from '../../../kv/membership/log-messages.ts';
 import { RUNTIME_LOG, type RuntimeLogFields } from '../../../runtime/log-messages.ts';
 import type { LogTable } from '../../../runtime/log-table.ts';
 import { APPLICATION_LOG, type ApplicationLogFields } from '../../../supervisors/log-messages.ts';
@@ -124,7 +125,6 @@ const quorum = {
   left: [],
   promoted: [],
   demoted: [],
-  causes: [],
 };
 const blocked = { thread: 1, blockedBy: '#Pid<1.7.0>' };
 const failures = {
@@ -132,18 +132,53 @@ const failures = {
   store_restart_failed: [detail],
 };
 
+const nodes = { nodes: ['n2@db2', 'n3@db3'] };
+const one = { nodes: ['n3@db3'] };
+const member = { peer: 'n2@db2' };
+const steps = ['bootstrap', 'replace', 'remove', 'resize', 'destroy', 'restart'] as const;
+
+const CONDITIONS: Samples<ConditionFields> = {
+  bootstrap_waiting: [nodes, { nodes: [] }].map((absent) => ({ ...absent, needed: 2 })),
+  cluster_not_found: [nodes, { nodes: [] }],
+  no_quorum: [[], ['n4@db4']].map((joining) => ({ ...nodes, available: 1, needed: 2, joining })),
+  state_unavailable: [one],
+  state_lost: (['disk', 'memory'] as const).map((storage) => ({ ...nodes, storage })),
+  catching_up: [{ ...one, copiedKeys: 5000 }],
+  new_node_needed: [{ nodes: [] }],
+  stop_needed: [nodes],
+  members_needed: [one],
+  replacement_unavailable: [one],
+  step_pending: [{ ...one, step: 'add', copiedKeys: 5000 }, ...steps.map((step) => ({ ...one, step, copiedKeys: 0 }))],
+  bucket_without_quorum: [{ ...nodes, bucket: 'jobs' }],
+  ephemeral_bucket_waiting: [{ ...one, bucket: 'jobs' }],
+  disk_failed: [{ ...member, ...detail }],
+  data_damaged: [{ ...member, ...detail }],
+  directory_copied: [{ ...member, original: 'n3@db3' }],
+  cluster_mismatch: [member],
+  bootstrap_mismatch: [{ ...member, initialMembers: nodes.nodes, clusterSize: 3, storage: 'disk' }],
+  duplicate_member_id: [member],
+  peer_unreachable: Object.keys(DIAL_HINTS).map((reason) => ({ ...member, reason })),
+  discovery_empty: [detail],
+  cluster_size_differs: [{ configuredSize: 3, clusterSize: 5 }],
+  storage_differs: [one],
+};
+
 const NODE: Samples<NodeLogFields> = {
   ...(Object.fromEntries(STORE_LOG_CODES.map((code) => [code, [detail]])) as Record<StoreLogCode, (typeof detail)[]>),
+  ...CONDITIONS,
   ...failures,
   node_started: [
     { node: 'n1@db1', memory: ['Paxtor', 'PaxosKV'], disk: [], redis: [] },
     { node: 'n1@db1', memory: [], disk: ['PaxosKV'], redis: ['sessions'] },
   ],
   quorum_reached: [quorum],
-  quorum_lost: [{ ...quorum, hasQuorum: false, connected: 1, left: ['n2@db2'], causes: ['<cause>'] }],
+  quorum_lost: [{ ...quorum, hasQuorum: false, connected: 1, left: ['n2@db2'] }],
   cluster_changed: [{ ...quorum, joined: ['n4@db4'], promoted: ['n4@db4'], demoted: ['n3@db3'] }],
-  cluster_size_differs: [{ configuredSize: 3, clusterSize: 5, ...detail }],
-  cluster_size_matches: [{ clusterSize: 5 }],
+  data_lost: [{ ...one, epoch: 1_200_000 }],
+  memory_reset: [{ ...nodes, epoch: 2 }],
+  disk_recovered: [{}],
+  transfer_failed: [detail],
+  handover_timed_out: [detail],
   store_start_slow: [{ elapsedMs: 10_200, step: '<step>' }],
   store_thread_killed: [blocked],
   handoff_skipped: [{}],
@@ -159,6 +194,7 @@ const NODE: Samples<NodeLogFields> = {
 };
 
 const HEALTH: Samples<HealthReasonFields> = {
+  ...CONDITIONS,
   ...failures,
   node_starting: [{}],
   node_stopping: [{}],
@@ -168,7 +204,6 @@ const HEALTH: Samples<HealthReasonFields> = {
   store_thread_blocked: [{ thread: 1, blockedBy: null }],
   bucket_restarting: [{ bucket: 'jobs' }],
   redis_unavailable: [null, '<wait>'].map((waitsFor) => ({ bucket: 'sessions', waitsFor })),
-  cluster_waiting: [detail],
 };
 
 interface Rendered {
@@ -190,7 +225,8 @@ function render<Fields>(table: LogTable<Fields>, samples: Samples<Fields>): Rend
 }
 
 const lines = [...render(RUNTIME_LOG, RUNTIME), ...render(APPLICATION_LOG, APPLICATION), ...render(NODE_LOG, NODE)];
-const reasons = render(HEALTH_REASONS, HEALTH);
+// The conditions are health reasons too, with the same texts as in the log.
+const reasons = render(HEALTH_REASONS, HEALTH).filter(({ code }) => !(code in CONDITIONS));
 
 test('log lines and health reasons match the snapshot', () => {
   const ofLines = lines.flatMap(({ code, level, texts }) => texts.map((text) => `${level} ${code}: ${text}`));

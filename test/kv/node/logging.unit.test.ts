@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { pino } from 'pino';
-import { STARTUP_MS } from '../../../kv/cluster/words/wait-log.ts';
+import { STARTUP_MS } from '../../../kv/membership/status-log.ts';
 import type { QuorateOptions } from '../../../kv/index.ts';
 import { settle } from '../../../kv/testing/clockwork.ts';
 import { LogRecorder } from '../../kit/log.ts';
@@ -63,7 +63,7 @@ test('a node that finds no quorum reports that after the startup period', async 
   );
   await world.run(world.nowMs + 3000);
   assert.ok(log.has('cluster_changed', { hasQuorum: false, connected: 1, clusterSize: 3 }), log.describe());
-  assert.ok(log.has('cluster_waiting'), log.describe());
+  assert.ok(log.has('bootstrap_waiting', { needed: 2 }), log.describe());
 });
 
 test('pino receives the code, the node and the fields of the store and of the runtime', () =>

@@ -21,7 +21,7 @@ import { freePort } from '../../kit/ports.ts';
 import { hasErlang, runWithFewHandles, startErlang } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 import { errorWith } from '../../kit/errors.ts';
-import { LogRecorder, reasonCodes, reasonMessages } from '../../kit/log.ts';
+import { hasReason, LogRecorder, reasonCodes } from '../../kit/log.ts';
 
 const PLACED = new URL('../../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
@@ -51,14 +51,14 @@ test('a node without a data directory founds no second cluster', async (t) => {
   assert.deepEqual(await a.kv.put('key', 'second'), { ok: true, value: 'first' });
 });
 
-test('a node that cannot save its record meanwhile names the file, before that start has failed', async (t) => {
+test('a node that cannot save its hard state during the restart names the file', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
-  const a = await start(t, { dataDir, storage: 'memory' }); // Only a lost table makes the restart save the record.
+  const a = await start(t, { dataDir, storage: 'memory' }); // Only a lost table makes the restart save the hard state.
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const inTheWay = join(dataDir, 'record.json.new');
+  const inTheWay = join(dataDir, 'hard-state.new');
   mkdirSync(join(inTheWay, 'below'), { recursive: true });
   a.node.killThread(a.node.systemThread);
-  await until(() => reasonCodes(a).includes('store_restarting') && reasonMessages(a).includes('record.json'));
+  await until(() => hasReason(a, 'store_restart_failed', { detail: /hard-state/ }));
   rmSync(inTheWay, { recursive: true });
   await until(() => a.health().ready);
 });
@@ -71,7 +71,7 @@ test('a node whose port was taken meanwhile says what it waits for', async (t) =
   t.after(() => thief.close());
   await loseThread(a);
   await until(() => once(thief.listen(port, '127.0.0.1'), 'listening').then(Boolean, () => false));
-  await until(() => reasonCodes(a).includes('store_thread_down') && reasonMessages(a).includes(String(port)));
+  await until(() => hasReason(a, 'store_thread_down', { detail: new RegExp(String(port)) }));
   thief.close();
   await until(() => a.health().ready);
 });
@@ -101,7 +101,7 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   renameSync(dataDir, aside);
   writeFileSync(dataDir, '');
   await loseThread(a);
-  await until(() => reasonMessages(a).includes(`${dataDir} is gone`));
+  await until(() => hasReason(a, 'store_restart_failed', { detail: new RegExp(dataDir) }));
   rmSync(dataDir);
   renameSync(aside, dataDir);
   await a.ready();
@@ -181,7 +181,7 @@ const WITHOUT_HANDLES = `
 `;
 
 test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
-  assert.equal(await runWithFewHandles(t, WITHOUT_HANDLES), 'thread_ended\nmember b\n');
+  assert.equal(await runWithFewHandles(t, WITHOUT_HANDLES), 'thread_ended\nvoter b\n');
 });
 
 const SPOILT = `
@@ -209,7 +209,7 @@ const SPOILT = `
 `;
 
 test('a thread that could not load the store for want of file handles is replaced', async (t) => {
-  assert.equal(await runWithFewHandles(t, SPOILT), 'not loaded\nmember\n');
+  assert.equal(await runWithFewHandles(t, SPOILT), 'not loaded\nvoter\n');
 });
 
 test('a thread that dies again while it dials leaves one store, and its peers are dialled again', async (t) => {
@@ -309,12 +309,12 @@ test('while it is away there is no quorum', async (t) => {
   assert.ok((await a.waitForQuorum()).hasQuorum);
 });
 
-test('a resize that was under way says that it was stopped', async (t) => {
+test('a request that was in flight rejects with stopped', async (t) => {
   const a = await start(t);
-  const resizing = a.node.run(() => Cluster.resizeCluster(3));
-  await until(() => a.status?.waits.some((text) => text.includes('resizing')) === true);
+  const replacing = a.node.run(() => Cluster.replaceMember(ALONE.name, 'absent@127.0.0.1'));
+  await until(() => hasReason(a, 'replacement_unavailable'));
   await Promise.all([
-    assert.rejects(resizing, errorWith('stopped', { condition: 'service_exited_during_request' })),
+    assert.rejects(replacing, errorWith('stopped', { condition: 'service_exited_during_request' })),
     loseThread(a),
   ]);
 });
@@ -336,5 +336,5 @@ test('ready() waits on when the thread is lost under its question', async (t) =>
   const { status } = Cluster;
   const lose = (): ReturnType<typeof status> => loseThread(a).then(() => status());
   t.mock.method(Cluster, 'status', lose, { times: 1 });
-  assert.deepEqual(await a.ready(), { role: 'member' });
+  assert.deepEqual(await a.ready(), { role: 'voter' });
 });

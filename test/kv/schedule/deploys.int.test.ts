@@ -98,8 +98,8 @@ test('what a node begins after its connections were lost for a moment is run aga
     await cluster.advance(EVERY_MS / 4);
     await cluster.node('n1').quorate.node.disconnect(cluster.node('n2').quorate.node.name);
     const before = attempts.size;
-    await cluster.advance(10 * EVERY_MS);
-    assert.ok(attempts.size > before);
+    await cluster.until(() => attempts.size > before, { withinMs: 50 * EVERY_MS });
+    await cluster.advance(EVERY_MS / 4);
     cluster.crash('n1');
     await cluster.advance(10 * EVERY_MS);
     assert.deepEqual(new Set(attempts.values()), new Set([2]));

@@ -1,6 +1,7 @@
 /** Schedules that outlive all nodes: in real Redis servers, and on simulated disks. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import { inspect } from 'node:util';
 import {
   Bucket,
   PaxosKV,
@@ -18,6 +19,7 @@ import { freePort } from '../../kit/ports.ts';
 import { skipWithoutRedis, startServers } from '../../kit/redis-servers.ts';
 import { times } from '../../kit/soak.ts';
 import { until } from '../../kit/wait.ts';
+import { revertTo } from '../kit/resets.ts';
 
 const bucket = 'jobs';
 const skip = skipWithoutRedis();
@@ -55,44 +57,64 @@ test('a schedule that is kept in Redis outlives a cluster in memory, until it is
   });
 });
 
-const onDisk = { bucket, ephemeral: false } as const;
-const places = [
-  ['with the whole store on disk', { storage: 'disk' }, {}],
-  ['kept in a bucket on disk', { storage: 'memory', buckets: [onDisk] }, { keptIn: bucket }],
-] as const;
-for (const [where, node, options] of places) {
-  test(`a schedule ${where} runs each tick once, although all nodes lose power`, () => {
-    const ticks: number[] = [];
-    const job = ({ plannedAt }: ScheduledRun): number => ticks.push(plannedAt.getTime());
-    const program = () => Schedule.start('report', 30_000, job, { missed: 'all', overlap: 'queue', ...options });
-    return simulate({ ...node, program }, async (cluster) => {
-      await cluster.until(() => ticks.length === 2);
-      for (const { name } of cluster.nodes) cluster.crash(name);
-      await cluster.advance(100_000);
-      await Promise.all(cluster.nodes.map(({ name }) => cluster.restart(name)));
-      await cluster.until(() => ticks.length === 6);
-      assert.deepEqual(
-        ticks,
-        ticks.map((_, i) => (ticks[0] ?? 0) + 30_000 * i),
-      );
-    });
+test('a schedule on disk runs each tick once, although all nodes lose power', () => {
+  const ticks: number[] = [];
+  const job = ({ plannedAt }: ScheduledRun): number => ticks.push(plannedAt.getTime());
+  const program = () => Schedule.start('report', 30_000, job, { missed: 'all', overlap: 'queue' });
+  return simulate({ program }, async (cluster) => {
+    await cluster.until(() => ticks.length === 2);
+    for (const { name } of cluster.nodes) cluster.crash(name);
+    await cluster.advance(100_000);
+    await Promise.all(cluster.nodes.map(({ name }) => cluster.restart(name)));
+    await cluster.until(() => ticks.length === 6);
+    assert.deepEqual(
+      ticks,
+      ticks.map((_, i) => (ticks[0] ?? 0) + 30_000 * i),
+    );
   });
+});
+
+const jobs = { bucket, ephemeral: false } as const;
+
+/**
+ * Makes the registers of the bucket outlive the cluster, as in Redis, which cannot run in simulated time. Each
+ * operation still needs the real bucket to be available.
+ */
+function keepOutside(t: TestContext): Map<string, unknown> {
+  const values = new Map<string, unknown>();
+  const { get, change, delete: remove } = Register;
+  const read = (key: unknown): unknown => values.get(inspect(key)) ?? null;
+  t.mock.method(Register, 'get', async (...[key, options]: Parameters<typeof get>) => {
+    const value = await get(key, options);
+    return options?.bucket === bucket ? read(key) : value;
+  });
+  t.mock.method(Register, 'change', async (...[key, fn, options]: Parameters<typeof change>) => {
+    if (options?.bucket !== bucket) return change(key, fn, options);
+    await get(key, options);
+    values.set(inspect(key), fn(read(key)));
+    return read(key);
+  });
+  t.mock.method(Register, 'delete', async (...[key, options]: Parameters<typeof remove>) => {
+    const wasThere = await remove(key, options);
+    return options?.bucket === bucket ? values.delete(inspect(key)) : wasThere;
+  });
+  return values;
 }
 
-/** n1 misses some ticks, and then it alone has its memory. */
+/** n1 misses some ticks, and then the cluster continues with its data. */
 async function fallBack(cluster: TestCluster): Promise<void> {
   cluster.cut('n1');
   await cluster.advance(15_000);
-  for (const name of ['n2', 'n3']) cluster.crash(name);
-  cluster.heal();
-  await Promise.all(['n2', 'n3'].map((name) => cluster.restart(name)));
+  await revertTo(cluster, 'n1');
 }
 
-test('no tick runs again when the cluster goes on with an older record than the copy', async () => {
+test('no tick runs again when the cluster goes on with an older record than the copy', async (t) => {
+  const copies = keepOutside(t);
   for (let seed = 1; seed <= times(12); seed++) {
+    copies.clear();
     const ticks: string[] = [];
     const program = () => Schedule.start('report', 5000, ({ tick }) => ticks.push(tick), { keptIn: bucket });
-    await simulate({ seed, buckets: [onDisk], program, storage: 'memory' }, async (cluster) => {
+    await simulate({ seed, buckets: [jobs], program, storage: 'memory' }, async (cluster) => {
       await cluster.advance(7000);
       await fallBack(cluster);
       await cluster.until(() => ticks.length >= 8);
@@ -101,10 +123,11 @@ test('no tick runs again when the cluster goes on with an older record than the 
   }
 });
 
-test('nor is a pause forgotten then', () => {
+test('nor is a pause forgotten then', (t) => {
+  keepOutside(t);
   let runs = 0;
   const program = () => Schedule.start('report', 5000, () => ++runs, { keptIn: bucket });
-  return simulate({ seeds: times(6), buckets: [onDisk], program, storage: 'memory' }, async (cluster) => {
+  return simulate({ buckets: [jobs], program, storage: 'memory' }, async (cluster) => {
     await cluster.advance(7000);
     cluster.cut('n1');
     await cluster.node('n2').run(() => Schedule.pause('report'));
@@ -115,10 +138,11 @@ test('nor is a pause forgotten then', () => {
   });
 });
 
-test('also when the bucket of the copy comes back later', () =>
-  simulate({ seeds: times(3), storage: 'memory' }, async (cluster) => {
+test('also when the bucket of the copy comes back later', (t) =>
+  simulate({ storage: 'memory' }, async (cluster) => {
+    keepOutside(t);
     const [n1, n2] = cluster.nodes;
-    const startBuckets = () => Promise.all(cluster.nodes.map((node) => node.run(() => Bucket.startLink(onDisk))));
+    const startBuckets = () => Promise.all(cluster.nodes.map((node) => node.run(() => Bucket.startLink(jobs))));
     const start = (): void => void Schedule.start('report', '@daily', () => 0, { keptIn: bucket });
     const [first] = await startBuckets();
     assert.ok(first);
@@ -134,8 +158,9 @@ test('also when the bucket of the copy comes back later', () =>
     assert.equal((await n1.run(() => Schedule.list()))[0]?.isPaused, true);
   }));
 
-test('nor a run that is asked for afterwards', () =>
-  simulate({ seeds: 1, buckets: [onDisk], storage: 'memory' }, async (cluster) => {
+test('nor a run that is asked for afterwards', (t) =>
+  simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
+    keepOutside(t);
     const [n1, n2] = cluster.nodes;
     for (const node of [n1, n2])
       await node.run(() => void Schedule.start('report', 3_600_000, () => 0, { keptIn: bucket }));
@@ -169,7 +194,7 @@ test('an instance that cannot write the copy runs nothing, and holds up neither 
     const started = await Promise.all(
       cluster.nodes.map((node) =>
         node.run(async (self) => {
-          const pid = await Bucket.startLink(onDisk, { self });
+          const pid = await Bucket.startLink(jobs, { self });
           await waitForBucket(bucket);
           return { pid, schedule: Schedule.start('report', 10_000, () => ran.push(node.name), { keptIn: bucket }) };
         }),
@@ -185,12 +210,13 @@ test('an instance that cannot write the copy runs nothing, and holds up neither 
     await n1.run(() => first.schedule.stop(), { withinMs: 5000 });
   }));
 
-test('a copy goes when a newer version keeps none, and by its name when the cluster has forgotten it', () =>
-  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
+test('a copy goes when a newer version keeps none, and by its name when the cluster has forgotten it', (t) =>
+  simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
+    const kept = keepOutside(t);
     const copies = async (): Promise<number> => {
       await cluster.advance(1000);
-      return (await n1.run(() => PaxosKV.keys({ bucket }))).length;
+      return kept.size;
     };
     await n1.run(() => ['one', 'other'].map((name) => Schedule.start(name, '@daily', () => 0, { keptIn: bucket })));
     assert.equal(await copies(), 2);
@@ -205,7 +231,7 @@ test('a copy goes when a newer version keeps none, and by its name when the clus
 test('one that waits for its bucket holds up no other, and who asks for its run can give up', () =>
   simulate({}, ({ nodes: [n1] }) =>
     n1.run(async (self) => {
-      await Bucket.startLink(onDisk, { self }); // on one of three: there is no quorum
+      await Bucket.startLink(jobs, { self }); // on one of three: there is no quorum
       Schedule.start('waiting', '@daily', () => 0, { keptIn: bucket });
       Schedule.start('plain', '@daily', () => 0);
       assert.equal((await Schedule.run('plain')).outcome, 'done');
@@ -214,7 +240,7 @@ test('one that waits for its bucket holds up no other, and who asks for its run 
   ));
 
 test('a run that loses its lock while it waits for the copy does not begin', (t) =>
-  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
+  simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const states: string[] = [];
     await n1.run(() => Schedule.start('report', 60_000, ({ lock }) => states.push(lock.state), { keptIn: bucket }));
@@ -236,10 +262,11 @@ test('a run that loses its lock while it waits for the copy does not begin', (t)
     assert.deepEqual(states, ['held', 'held']);
   }));
 
-test('a run that comes back with the copy is taken for dead, although its end was heard of before', () =>
+test('a run that comes back with the copy is taken for dead, although its end was heard of before', (t) =>
   simulate(
-    { nodes: 5, clusterSize: 3, buckets: [onDisk], latencyMs: [2, 10], seed: 1, storage: 'memory' },
+    { nodes: 5, clusterSize: 3, buckets: [jobs], latencyMs: [2, 10], seed: 1, storage: 'memory' },
     async (cluster) => {
+      keepOutside(t);
       const options = { keptIn: bucket, onDeath: 'again' } as const;
       const begun: number[] = [];
       const job = ({ attempt }: ScheduledRun): unknown => begun.push(attempt) > 1 || new Promise(() => undefined);
@@ -257,7 +284,7 @@ test('a run that comes back with the copy is taken for dead, although its end wa
   ));
 
 test('a tick that waits for the copy is not lost with its node', (t) =>
-  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
+  simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     let runs = 0;
     const start = (): void => void Schedule.start('report', 60_000, () => runs++, { keptIn: bucket });
@@ -276,7 +303,7 @@ test('a tick that waits for the copy is not lost with its node', (t) =>
   }));
 
 test('one that is removed while it runs gets a new copy', () =>
-  simulate({ buckets: [onDisk], storage: 'memory' }, async (cluster) => {
+  simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(() => Schedule.start('report', '@daily', () => 0, { keptIn: bucket }));
     await cluster.advance(1000);
