@@ -13,15 +13,15 @@ const VALUE = 'x'.repeat(100_000);
 class Programs {
   log = '';
   readonly cluster: TestCluster;
-  readonly #storage: 'memory' | 'disk';
+  readonly #ephemeral: boolean;
 
-  constructor(cluster: TestCluster, storage: 'memory' | 'disk') {
+  constructor(cluster: TestCluster, ephemeral: boolean) {
     this.cluster = cluster;
-    this.#storage = storage;
+    this.#ephemeral = ephemeral;
   }
 
   async startTree(name: string): Promise<void> {
-    const children = [Bucket.childSpec({ ...JOBS, ephemeral: this.#storage === 'memory' })];
+    const children = [Bucket.childSpec({ ...JOBS, ephemeral: this.#ephemeral })];
     const node = this.cluster.node(name);
     node.quorate.on('log', (_level, text, { code }) => void (this.log += `${code}: ${text}\n`));
     await node.run(async (self) => self.unlink(await Supervisor.startLink({ children }, { name: 'tree' })));
@@ -41,12 +41,13 @@ class Programs {
 
 interface Deploy {
   readonly storage: 'memory' | 'disk';
+  readonly ephemeral?: boolean;
   readonly latencyMs?: readonly [number, number];
 }
 
 /** Members with values that take seconds to copy, and as many new nodes, which do not run yet. */
 function withDeploy(
-  { storage, latencyMs = [100, 120] }: Deploy,
+  { storage, ephemeral = storage === 'memory', latencyMs = [100, 120] }: Deploy,
   body: (programs: Programs, turns: readonly (readonly [old: string, successor: string])[]) => Promise<void>,
 ): Promise<void> {
   const options = {
@@ -58,7 +59,7 @@ function withDeploy(
     storage,
   } as const;
   return simulate(options, async (cluster) => {
-    const programs = new Programs(cluster, storage);
+    const programs = new Programs(cluster, ephemeral);
     const turns = Array.from({ length: VOTERS }, (_, i) => [`n${i + 1}`, `n${VOTERS + i + 1}`] as const);
     for (const [, successor] of turns) await cluster.stop(successor);
     for (const [old] of turns) await programs.startTree(old);
@@ -96,10 +97,11 @@ for (const storage of ['memory', 'disk'] as const)
       });
     });
 
+// For a while no node runs the bucket, so an ephemeral one would lose its keys.
 for (const names of ['the same', 'new'] as const)
   for (const stops of ['its tree first', 'only the node'] as const)
     test(`it outlives a deploy with ${names} names, where each stops ${stops} and starts the tree late`, () =>
-      withDeploy({ storage: 'memory', latencyMs: [0.1, 5] }, async (programs, turns) => {
+      withDeploy({ storage: 'memory', ephemeral: false, latencyMs: [0.1, 5] }, async (programs, turns) => {
         const { cluster } = programs;
         for (const [old, successor] of turns) {
           const next = names === 'new' ? successor : old;
