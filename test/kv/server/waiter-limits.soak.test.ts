@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { OBSERVER } from '../../../kv/observe/reporter.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
+import { REFUSED } from '../../../kv/server/store-server.ts';
 import type { Self } from '../../../runtime/index.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer } from '../../../supervisors/index.ts';
@@ -27,16 +28,21 @@ const resize = (clusterSize: number): object => ({
 test('a large request of a peer to the cluster is refused', () =>
   withPeer(async (self, { node }) => {
     const server = tuple(CLUSTER, node.scheduler.nodeName);
-    assert.deepEqual(await GenServer.call(server, resize(1), { self }), { ok: true });
-    assert.equal(codeOf(await GenServer.call(server, { ...resize(1), token: 'x'.repeat(10_000) }, { self })), 'badarg');
+    assert.equal(await GenServer.call(server, resize(1), { self }), null);
+    assert.deepEqual(await GenServer.call(server, { ...resize(1), token: 'x'.repeat(10_000) }, { self }), REFUSED);
   }));
 
-test('a peer has a thousand requests open at most, which are not in the way of the node itself', () =>
+test('a peer has a thousand requests open at most, and the limit does not apply to the node itself', () =>
   withPeer(async (self, { node }) => {
     const server = tuple(CLUSTER, node.scheduler.nodeName);
-    for (let i = 0; i < 1000; i++) GenServer.sendRequest(server, resize(2), { self });
-    assert.equal(codeOf(await GenServer.call(server, resize(2), { self, timeoutMs: 60_000 })), 'overloaded');
-    await node.run(() => Cluster.resizeCluster(1));
+    const request = { kind: 'replaceMember', leaving: node.name, joining: 'absent@inside' };
+    const waiting = { kind: 'request', request, timeoutMs: 60_000 };
+    for (let i = 0; i < 1000; i++) GenServer.sendRequest(server, waiting, { self });
+    assert.equal(codeOf(await GenServer.call(server, waiting, { self, timeoutMs: 60_000 })), 'overloaded');
+    await assert.rejects(
+      node.run(() => Cluster.replaceMember('a@inside', 'b@inside')),
+      { code: 'no_member' },
+    );
   }));
 
 test('only some look at all processes at once', () =>

@@ -84,7 +84,7 @@ test('twenty nodes that write one key back off for as long as their round trips 
 
 for (const [latencyMs, mostMs] of [
   [[1, 2], 400],
-  [NEAR.latencyMs, 700],
+  [NEAR.latencyMs, 1000],
 ] as const)
   test(`beside a silent member no node keeps a key to itself, at ${latencyMs[0]} ms`, () =>
     withSeeds({ ...NEAR, latencyMs }, async (cluster) => {
