@@ -106,7 +106,7 @@ function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no
       ? ''
       : ` ${list(joining)} ${joining.length === 1 ? 'has' : 'have'} not joined yet, and joining needs a quorum.`;
   return (
-    `No quorum: ${needed} members are needed, and ${available} can vote.${waiting} Start ${list(nodes)}, or check the network. ` +
+    `No quorum: ${available} of the members can vote, and a quorum is ${needed}.${waiting} Start ${list(nodes)}, or check the network. ` +
     `Only if their data is permanently lost, run ${FORCE}.`
   );
 }
