@@ -38,7 +38,7 @@ test('the status of a member names them, and so does their own, until one is sto
   assert.deepEqual(member.status?.waits, []);
   assert.ok(await twin.connect(hub));
   const isNamed = (): boolean => /two nodes run as n2@127.0.0.1/.test(String(member.status?.waits));
-  await until(() => member.status?.clients.length === 1 && isNamed(), 'the twins to be named', 30_000);
+  await until(() => member.status?.nonVoters.length === 1 && isNamed(), 'the twins to be named', 30_000);
   await until(() => /another node runs as n2@127.0.0.1 too/.test(String(client.status?.waits)), 'it to know');
   await twin.stop();
   await until(() => !/oust/.test(String([member.status?.waits, client.status?.waits])), 'the lines to go', 60_000);
