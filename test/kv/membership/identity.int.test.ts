@@ -49,8 +49,10 @@ test('a node with an empty directory replaces the member that had its name', () 
 test('a cloned directory is refused, also after the original has stopped', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'quorate-clone-'));
   t.after(() => rm(root, { recursive: true, force: true }));
-  const original = { env: realEnv, dataDir: join(root, 'original') };
-  const copy = { env: realEnv, dataDir: join(root, 'copy') };
+  // Without `folder`, the node uses real files.
+  const env = { ...realEnv, folder: undefined as never };
+  const original = { env, dataDir: join(root, 'original') };
+  const copy = { env, dataDir: join(root, 'copy') };
   await withInside(async (cluster) => {
     const [a, b] = await Promise.all([startReady(cluster, 1), startReady(cluster, 2)]);
     await (await startReady(cluster, 3, original)).stop();
