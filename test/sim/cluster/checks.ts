@@ -105,9 +105,9 @@ export class Checks {
       throw new Violation(
         `epoch ${epoch} was decided, but only ${acceptors.size} members have saved their vote for it`,
       );
-    if (resetEpoch !== epoch) return;
-    if (config.storage === 'disk' || !this.#hardStates.isBeyondRepair(this.#decided.get(epoch - 1) ?? null))
-      throw new Violation(`the cluster restarts empty in epoch ${epoch}, although its data is not lost`);
+    if (prev === null || resetEpoch !== epoch) return;
+    if (config.storage === 'disk' || this.#hardStates.hasData(prev))
+      throw new Violation(`the cluster restarts empty in epoch ${epoch}, although a member still has data`);
     this.#reset('memory');
   }
 

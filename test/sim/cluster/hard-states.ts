@@ -1,7 +1,8 @@
 /** What the disks of all machines hold, as no node can see it: who is a member, and who still has its tables. */
+import type { Config } from '../../../kv/paxos/messages.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
-import { hasMember, isComplete, selectSources } from '../../../kv/paxos/transfer.ts';
-import type { ClusterConfig, HardState } from '../../../kv/storage/hard-state.ts';
+import { hasMember, isComplete, selectSources, transferQuorum } from '../../../kv/paxos/transfer.ts';
+import { withoutTables, type ClusterConfig, type HardState } from '../../../kv/storage/hard-state.ts';
 import { DATA_DIR } from '../../../kv/testing/world.ts';
 import type { Site, World } from './world.ts';
 
@@ -53,7 +54,7 @@ export class HardStates {
   actual(sites: readonly Site[] = this.#world.sites): HardState[] {
     return sites.flatMap((site) => {
       const hard = this.of(site);
-      return hard === null ? [] : { ...hard, syncedEpoch: this.hasLostTables(site) ? 0 : hard.syncedEpoch };
+      return hard === null ? [] : this.hasLostTables(site) ? withoutTables(hard) : hard;
     });
   }
 
@@ -71,15 +72,21 @@ export class HardStates {
   }
 
   /** Whether the cluster cannot continue without a reset, even when all machines are running. */
-  isBeyondRepair(newest: ClusterConfig | null = this.newest): boolean {
+  isBeyondRepair(): boolean {
+    const { newest } = this;
     if (newest === null || this.losses === 0) return false;
     const all = this.actual();
     const members = all.filter(({ id }) => hasMember(newest, id));
+    if (members.length < quorumSize(newest.size)) return true;
+    const behind = members.filter((hard) => !isComplete(newest, hard) && hard.lostEpoch < newest.epoch);
     // An initial member is complete as soon as it hears of the first configuration.
-    const sources = all.map((hard) =>
-      hard.config === null && newest.epoch === 1 ? { ...hard, syncedEpoch: 1 } : hard,
-    );
-    return members.length < quorumSize(newest.size) || selectSources(newest, sources) === null;
+    const mayCatchUp = newest.epoch === 1 || selectSources(newest, all) !== null;
+    const complete = members.filter((hard) => isComplete(newest, hard));
+    return complete.length + (mayCatchUp ? behind.length : 0) < transferQuorum(newest);
+  }
+
+  hasData(config: Config): boolean {
+    return this.actual().some(({ id, syncedEpoch }) => syncedEpoch > 0 && hasMember(config, id));
   }
 
   #isLeaving(site: Site): boolean {

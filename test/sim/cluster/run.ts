@@ -5,8 +5,7 @@
  */
 import { decodeValue } from '../../../kv/key.ts';
 import { isLower } from '../../../kv/paxos/ballot.ts';
-import { hasMember } from '../../../kv/paxos/transfer.ts';
-import type { ClusterConfig, HardState } from '../../../kv/storage/hard-state.ts';
+import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { ScenarioOptions, ScenarioReport } from '../scenario.ts';
 import { Checks, type Reset } from './checks.ts';
@@ -119,10 +118,8 @@ class Run {
     const { world, hardStates, operators } = this;
     world.clockwork.after(RESCUE_MS, () => this.#rescue());
     if (this.#isStopping || operators.isForcing || !hardStates.isBeyondRepair()) return;
-    const config = hardStates.newest as ClusterConfig;
-    const hasData = ({ id, syncedEpoch }: HardState): boolean => syncedEpoch > 0 && hasMember(config, id);
     // A memory cluster restarts empty by itself when no member has data.
-    if (world.parameters.storage === 'disk' || hardStates.actual().some(hasData)) operators.forceReset();
+    if (world.parameters.storage === 'disk' || hardStates.hasData(hardStates.newest as ClusterConfig)) operators.forceReset();
   }
 
   /** The nodes that are still running answer every read. */
