@@ -110,7 +110,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     '7.8: a memory cluster restarts empty only when every member has restarted',
     'memory-reset',
     60,
-    ['membership/planner', 'absent.length === 0 && electorate.every(', 'electorate.some('],
+    ['membership/planner', 'electorate.every(({ syncedEpoch })', 'electorate.some(({ syncedEpoch })'],
   ),
   control('merges-common-keys', 'a state transfer also takes the keys that only one source holds', 'replacing', 60, [
     'paxos/entries',
@@ -119,7 +119,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('packs-unchanged', 'an entry that has changed is packed again', 'restarts', 20, [
     'storage/keys/key-table',
-    ' && isSame(entry, slept)',
+    ' && isSame(entry, packed)',
     '',
   ]),
   control(

@@ -11,7 +11,7 @@ const limit = (module: string, name: string, from: string, to: number): ModuleRe
 });
 
 export const IN_SMALL: readonly ModuleReplacement[] = [
-  limit('kv/storage/keys/key-table', 'AWAKE_BYTES_MAX', '4 * 1024 * 1024', 0),
+  limit('kv/storage/keys/key-table', 'CACHED_BYTES_MAX', '4 * 1024 * 1024', 0),
   limit('kv/storage/keys/text-map', 'FIRST_WORDS', '128', 8),
   limit('kv/bucket/acceptor/bound-keys', 'PLAIN_MAX', '16', 0),
   limit('kv/bucket/acceptor/mass-ends', 'MASS', '1000', 1),
@@ -22,7 +22,7 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/membership/transfer-client', 'KEYS_PER_QUERY', '500', 2),
   limit('kv/membership/transfer-client', 'FEW_CHANGES', '1000', 0),
   limit('kv/storage/journal', 'WASTE_BYTES_MIN', '4 * 2 ** 20', 1000),
-  limit('kv/storage/checkpoint', 'BATCH_BYTES', '256 * 1024', 200),
+  limit('kv/storage/checkpoint', 'BATCH_BYTES_MIN', '256 * 1024', 200),
   // one step a turn, and the next turn when a message could have come
   { module: 'kv/server/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
   { module: 'kv/server/turns', from: 'this.#env.yieldTurn(', to: '((work) => this.#env.setTimer(1, work, true))(' },

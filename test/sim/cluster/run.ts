@@ -119,7 +119,8 @@ class Run {
     world.clockwork.after(RESCUE_MS, () => this.#rescue());
     if (this.#isStopping || operators.isForcing || !hardStates.isBeyondRepair()) return;
     // A memory cluster restarts empty by itself when no member has data.
-    if (world.parameters.storage === 'disk' || hardStates.hasData(hardStates.newest as ClusterConfig)) operators.forceReset();
+    if (world.parameters.storage === 'disk' || hardStates.hasData(hardStates.newest as ClusterConfig))
+      operators.forceReset();
   }
 
   /** The nodes that are still running answer every read. */

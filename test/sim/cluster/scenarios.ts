@@ -152,7 +152,8 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       [40, 48],
       [5, 40],
     ],
-    netTicktimeMs: [4000, 60_000],
+    // A stopping node waits 15 s for a handover, so a silent node must be noticed sooner than that.
+    netTicktimeMs: [2000, 5000],
     plot: drawLoss,
   }),
   scenario('force-reset', 'too many nodes lose their data, and an operator forces a reset while locks are in use', {
