@@ -75,7 +75,6 @@ export {
 export { listenAfterFormer } from './dist/address-reuse.ts';
 export { isHeldUp } from './dist/epmd-client.ts';
 export { hostOf, parseNodeName } from './dist/node-name.ts';
-export { checkIntervalMs } from './dist/peer.ts';
 
 // Process internals, for behaviors and store servers
 export {
@@ -122,6 +121,5 @@ export {
 } from './node/default.ts';
 export { assertFreeHandles, asSystemLimit } from './node/file-descriptors.ts';
 export { LogLimit } from './node/log-limit.ts';
-export { silenceMsOf } from './node/networking.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';

@@ -18,7 +18,7 @@ export const MEMBERSHIP_ERRORS = {
   too_many_requests: ['overloaded', 'This node has <limit> open requests to the cluster. Try again later.'],
   grow_needs_node: [
     'resize_refused',
-    'A cluster of one cannot grow by a vacant vote, because it would lose its quorum. Start the second node first, then resize.',
+    'A cluster of one cannot grow by a vacant vote, because it would lose its quorum. Start the second node first, with this node in its join option, then resize.',
   ],
   shrink_needs_both: [
     'resize_refused',

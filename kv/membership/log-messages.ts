@@ -56,7 +56,7 @@ export interface MembershipEventFields {
   quorum_reached: QuorumFields;
   quorum_lost: QuorumFields;
   cluster_changed: QuorumFields;
-  data_lost: Nodes & { epoch: number };
+  data_lost: { epoch: number };
   memory_reset: Nodes & { epoch: number };
   disk_recovered: object;
   transfer_failed: { detail: string };
@@ -105,8 +105,14 @@ function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no
     joining.length === 0
       ? ''
       : ` ${list(joining)} ${joining.length === 1 ? 'has' : 'have'} not joined yet, and joining needs a quorum.`;
+  // A node that runs with a new data directory has the name of a missing member.
+  const stopped = nodes.filter((name) => !joining.includes(name));
+  const remedy =
+    stopped.length > 0
+      ? `Start ${list(stopped)}, or check the network.`
+      : `Restore the former data directory of ${list(nodes)}.`;
   return (
-    `No quorum: ${available} of the members can vote, and a quorum is ${needed}.${waiting} Start ${list(nodes)}, or check the network. ` +
+    `No quorum: ${available} of the members can vote, and a quorum is ${needed}.${waiting} ${remedy} ` +
     `Only if their data is permanently lost, run ${FORCE}.`
   );
 }
@@ -147,7 +153,7 @@ export const CONDITIONS: LogTable<ConditionFields> = {
   ),
   directory_copied: error(
     (f) =>
-      `The data directory of ${f.peer} is a copy of that of ${f.original}, so it does not vote. Stop it, and run quorate reset.`,
+      `The data directory of ${f.peer} is a copy of that of ${f.original}, so it does not vote. Stop it, and pass its directory to quorate reset --data-dir.`,
   ),
   cluster_mismatch: error(
     (f) =>
@@ -194,8 +200,7 @@ export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
   quorum_lost: warn((f) => `Quorum lost. ${quorumText(f)}`),
   cluster_changed: info(quorumText),
   data_lost: error(
-    (f) =>
-      `The cluster was reset by force to ${list(f.nodes)} in epoch ${f.epoch}. Keys may be missing or have older values.`,
+    (f) => `The cluster was reset by force in epoch ${f.epoch}. Keys may be missing or have older values.`,
   ),
   memory_reset: error(
     (f) => `All members (${f.nodes.join(', ')}) have restarted with storage 'memory'. The store is empty.`,

@@ -192,6 +192,7 @@ export function learn(state: State, config: ClusterConfig, { effects }: Context)
   state.round = null;
   Object.assign(state.backoffs.vote, { failures: 0, retryAtMs: 0 });
   if (known === null || known.resetEpoch === config.resetEpoch) return;
-  const code = isForced(known, config) ? 'data_lost' : 'memory_reset';
-  effects.push({ kind: 'log', event: { code, epoch: config.resetEpoch, nodes: namesOf(config.members) } });
+  const { resetEpoch: epoch, members } = config;
+  if (isForced(known, config)) effects.push({ kind: 'log', event: { code: 'data_lost', epoch } });
+  else effects.push({ kind: 'log', event: { code: 'memory_reset', epoch, nodes: namesOf(members) } });
 }

@@ -35,8 +35,8 @@ export interface BucketStatus {
   readonly nodes: readonly NodeName[];
   /** Whether a quorum of voters runs it. */
   readonly hasQuorum: boolean;
-  /** Whether this node runs it, or was started with it. */
-  readonly isLocal: boolean;
+  /** Whether it is among the buckets of this node's `startQuorate`, which the node needs in order to be ready. */
+  readonly isRequired: boolean;
 }
 
 export interface ClusterStatus {
@@ -70,9 +70,9 @@ export function membersIn(config: ConfigStatus | null, ...states: readonly Membe
   return config?.members.flatMap(({ name, state }) => (states.includes(state) ? name : [])) ?? [];
 }
 
-/** Whether a quorum votes in every bucket of this node. */
+/** Whether a quorum votes in every bucket that this node requires. */
 export function isAnswered({ hasQuorum, buckets }: ClusterStatus): boolean {
-  return hasQuorum && buckets.every((bucket) => bucket.hasQuorum || !bucket.isLocal);
+  return hasQuorum && buckets.every((bucket) => bucket.hasQuorum || !bucket.isRequired);
 }
 
 export function statusOf(state: State): ClusterStatus {
@@ -133,14 +133,14 @@ function isSettled({ plan, settings, nodes: [me] }: State, roster: Roster): bool
 }
 
 function bucketStatuses({ settings, buckets }: State, { nodes, voters, quorum }: Roster): BucketStatus[] {
-  const local = new Set([...settings.buckets, ...buckets.keys()]);
   const serving = new Map<string, NodeStatus[]>();
-  for (const bucket of [...local, ...voters.flatMap(({ tables }) => tables)]) serving.set(bucket, []);
+  for (const bucket of [...settings.buckets, ...buckets.keys(), ...voters.flatMap(({ tables }) => tables)])
+    serving.set(bucket, []);
   for (const node of nodes)
     for (const bucket of node.buckets) serving.set(bucket, [...(serving.get(bucket) ?? []), node]);
   return [...serving.keys()].sort().map((bucket) => {
     const all = serving.get(bucket) ?? [];
     const hasQuorum = all.filter((node) => voters.includes(node)).length >= quorum;
-    return { bucket, nodes: namesOf(all), hasQuorum, isLocal: local.has(bucket) };
+    return { bucket, nodes: namesOf(all), hasQuorum, isRequired: settings.buckets.includes(bucket) };
   });
 }

@@ -62,7 +62,7 @@ function clusterFamilies(cluster: ClusterStatus | null): Family[] {
   for (const state of ['voting', 'catching_up', 'failed', 'missing'] as const)
     members.add(membersIn(cluster?.configuration ?? null, state).length, { state });
   return [
-    new Family('quorum', 'gauge', '1 when enough members vote, in the cluster and in every bucket of this node').add(
+    new Family('quorum', 'gauge', '1 when enough members vote, in the cluster and in the buckets of startQuorate').add(
       cluster !== null && isAnswered(cluster) ? 1 : 0,
     ),
     new Family('connected_members', 'gauge', 'Members that are connected, this node included').add(

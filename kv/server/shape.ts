@@ -34,10 +34,6 @@ export function union(
   return (value) => isObject(value) && shapes.get(value['kind'])?.(value) === true;
 }
 
-export function mapOf(isKey: Shape, is: Shape): Shape {
-  return (value) => isObject(value) && Object.entries(value).every(([key, one]) => isKey(key) && is(one));
-}
-
 export function listOf(is: Shape, lengthMax: number = Infinity): Shape {
   return (value) => !isTuple(value) && Array.isArray(value) && value.length <= lengthMax && value.every(is);
 }

@@ -17,7 +17,7 @@ const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
 const SOURCES =
-  /^(?:kv\/(?!cli|observe\/page|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+  /^(?:kv\/(?!cli|observe\/|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
 
 /** Where those sources name a code: in a constructor call, in a `code` or `reason` field, or in a type or a list. */
 const PLACES: readonly RegExp[] = [
@@ -55,7 +55,9 @@ test('every code is explained, and every code that is explained can come', () =>
   const sources = texts.filter(({ path }) => SOURCES.test(path));
   const codes = new Set([
     ...TABLES.flatMap((table) => Object.values(table).map(([code]) => code)),
-    ...sources.flatMap(({ text }) => codesOf(text)).filter((word) => !OTHERS.has(word) && !LOG_CODES.has(word)),
+    ...sources
+      .flatMap(({ text }) => codesOf(text))
+      .filter((word) => !OTHERS.has(word) && (!LOG_CODES.has(word) || word === 'no_quorum')),
   ]);
   assert.ok(codes.size > 60);
   const explained = new Set(codesIn(page));

@@ -37,11 +37,3 @@ export function hasReason(quorate: Quorate, code: string, fields: Fields = {}): 
 export function reasonCodes(quorate: Quorate): string[] {
   return quorate.health().waits.map(({ code }) => code);
 }
-
-/** For the reasons that the store writes itself, which have no fields yet. */
-export function reasonMessages(quorate: Quorate): string {
-  return quorate
-    .health()
-    .waits.map(({ message }) => message)
-    .join();
-}

@@ -13,8 +13,8 @@ function statusOf(more: Partial<ClusterStatus>, third: MemberStatus['state'] = '
   return { ...counts, ...empty, members: ALL, configuration, ...more };
 }
 
-function withBucket(nodes: readonly string[], isLocal = false): ClusterStatus {
-  return statusOf({ buckets: [{ bucket: 'jobs', nodes, hasQuorum: nodes.length >= 2, isLocal }] });
+function withBucket(nodes: readonly string[], isRequired = false): ClusterStatus {
+  return statusOf({ buckets: [{ bucket: 'jobs', nodes, hasQuorum: nodes.length >= 2, isRequired }] });
 }
 
 const lastLine = (status: ClusterStatus): string => describeStatus(status).at(-1) ?? '';

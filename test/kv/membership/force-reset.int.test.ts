@@ -30,7 +30,7 @@ test('after a force reset the only survivor continues with its keys, and the clu
     await forceReset(a, [1]);
     await untilVoters([a], 1);
     await assertKeys(a);
-    assert.ok(cluster.logged.has('data_lost', { level: 'error', nodes: namesOf(1) }));
+    assert.ok(cluster.logged.has('data_lost', { level: 'error' }));
     const [d] = await Promise.all([startReady(cluster, 4), startReady(cluster, 5)]);
     await resize(a, 3);
     await cluster.crash(a);

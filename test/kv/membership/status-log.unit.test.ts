@@ -76,7 +76,7 @@ test('during startup the wait for a quorum is not logged, but a lost quorum is',
 });
 
 test('a quorum is not reported while a local bucket has none', () => {
-  const idle = seeing(['n2', 'n3'], { buckets: [{ bucket: 'a', nodes: ['n1'], hasQuorum: false, isLocal: true }] });
+  const idle = seeing(['n2', 'n3'], { buckets: [{ bucket: 'a', nodes: ['n1'], hasQuorum: false, isRequired: true }] });
   assert.deepEqual(linesOf(idle, idle, idle, ALL), ['', '', 'quorum_lost', 'quorum_reached']);
 });
 
