@@ -54,6 +54,7 @@ export function createState(settings: Settings, hard: HardState, startedAt: numb
     proposer: Math.floor(context.random() * 2 ** 53),
     highestRound: 0,
     round: null,
+    proposed: null,
     intent: null,
     transfer: null,
     transfersStarted: 0,

@@ -75,7 +75,7 @@ function outcomeOf(state: State, open: OpenRequest, context: Context): Outcome {
   if (roster.electorate.length < roster.quorum) return PENDING;
   return request.kind === 'replaceMember'
     ? replaceOutcome(roster, request)
-    : destroyOutcome(roster, request.bucket, epoch);
+    : destroyOutcome(state, roster, request.bucket, epoch);
 }
 
 function resizeOutcome(state: State, roster: Roster, request: ClusterRequest & { kind: 'resize' }): Outcome {
@@ -96,10 +96,12 @@ function replaceOutcome(roster: Roster, { leaving, joining }: ClusterRequest & {
   return roster.standingOf(after) === 'complete' ? null : PENDING;
 }
 
-function destroyOutcome(roster: Roster, bucket: string, sinceEpoch: number): Outcome {
+function destroyOutcome({ proposed }: State, roster: Roster, bucket: string, sinceEpoch: number): Outcome {
   const { config } = roster;
   if (destroyedEpoch(config, bucket) > sinceEpoch)
     return roster.electorate.every(({ epoch }) => epoch >= config.epoch) ? null : PENDING;
+  // A refusal promises that the keys stay, but a step that has been proposed cannot be withdrawn.
+  if (proposed !== null && destroyedEpoch(proposed, bucket) > config.epoch) return PENDING;
   const nodes = namesOf(nodesServing(roster, bucket));
   return nodes.length > 0 ? refusal('bucket_running', { bucket, nodes }) : PENDING;
 }

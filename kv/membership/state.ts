@@ -104,6 +104,8 @@ export interface State {
   readonly proposer: number;
   highestRound: number;
   round: Round | null;
+  /** The last value that this node has asked the members to accept. It can be decided after its round has ended. */
+  proposed: ClusterConfig | null;
   /** What this node wants to propose, and since when. */
   intent: { readonly key: string; readonly sinceMs: number } | null;
   transfer: Transfer | null;

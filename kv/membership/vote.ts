@@ -95,8 +95,9 @@ function countVote(state: State, round: Round, voter: MemberId, vote: Vote, cont
   if (round.promises.set(voter, vote).size < quorumOf(state)) return;
   const highest = [...round.promises.values()].reduce((a, b) => (isLower(a.acceptedAt, b.acceptedAt) ? b : a));
   round.value = highest.accepted ?? proposedConfig(state, context);
-  if (round.value === null) abandon(state, context);
-  else requestVotes(state, round, context);
+  if (round.value === null) return abandon(state, context);
+  state.proposed = round.value;
+  requestVotes(state, round, context);
 }
 
 /** Null if the plan has changed since the round began, so that its delay has not passed. */

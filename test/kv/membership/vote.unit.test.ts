@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createState, step } from '../../../kv/membership/core.ts';
 import type { PeerMessage } from '../../../kv/membership/messages.ts';
-import type { Context, Input, Settings, State } from '../../../kv/membership/state.ts';
+import type { Context, Input, RequestAnswer, Settings, State } from '../../../kv/membership/state.ts';
 import { createHardState, type ClusterConfig, type HardState } from '../../../kv/storage/hard-state.ts';
 import { Random } from '../../../kv/testing/random.ts';
 import { times } from '../../kit/soak.ts';
@@ -30,6 +30,7 @@ class Machines {
   /** The configuration of each epoch. `#step` fails if two nodes learn different ones. */
   readonly decided: Map<number, ClusterConfig> = new Map();
   readonly states: Map<string, State> = new Map();
+  readonly answers: RequestAnswer[] = [];
   drops: (envelope: Envelope) => boolean = () => false;
   readonly #random: Random;
   #inFlight: Envelope[] = [];
@@ -57,6 +58,10 @@ class Machines {
   /** Any node proposes this step by itself, so it can have two proposers. */
   destroy(name: string, bucket: string): void {
     this.#step(name, { kind: 'request', id: 1, request: { kind: 'destroyBucket', bucket }, timeoutMs: Infinity });
+  }
+
+  startBucket(name: string, bucket: string): void {
+    this.#step(name, { kind: 'bucketUp', bucket, isEphemeral: false });
   }
 
   hasAccepted(name: string): boolean {
@@ -96,7 +101,10 @@ class Machines {
     if (state === undefined) return;
     const [{ hard }, context] = [state, this.#context()];
     step(state, input, context);
-    for (const effect of context.effects) if (effect.kind === 'send') this.#inFlight.push({ from: name, ...effect });
+    for (const effect of context.effects) {
+      if (effect.kind === 'send') this.#inFlight.push({ from: name, ...effect });
+      else if (effect.kind === 'answer') this.answers.push(effect.answer);
+    }
     if (state.hard === hard) return;
     const { config } = state.hard;
     if (config !== null) {
@@ -172,4 +180,21 @@ test('a new proposer finishes the step of a dead one before its own, also if the
   machines.destroy('n3', 'b');
   machines.runToEpoch(3);
   assert.deepEqual([machines.destroyedIn(2), machines.destroyedIn(3)], [['a'], ['a', 'b']]);
+});
+
+test('a destroy that races with a start of the bucket is refused only if the keys stay', () => {
+  const early = connected();
+  early.destroy('n1', 'a');
+  early.runUntil(() => early.states.get('n1')?.round != null);
+  for (const name of ['n2', 'n3']) early.startBucket(name, 'a');
+  early.runUntil(() => early.answers.length > 0 && early.states.get('n1')?.round === null);
+  assert.deepEqual([early.answers[0]?.code, early.hasAccepted('n1')], ['bucket_runs', false]);
+
+  const late = connected();
+  late.destroy('n1', 'a');
+  late.runUntil(() => late.hasAccepted('n1'));
+  for (const name of ['n2', 'n3']) late.startBucket(name, 'a');
+  late.runToEpoch(2);
+  late.runUntil(() => late.answers.length > 0);
+  assert.deepEqual([late.answers, late.destroyedIn(2)], [[null], ['a']]);
 });
