@@ -137,8 +137,8 @@ export const Bucket: {
    * Deletes the keys of a bucket on all members. Stop the bucket on all nodes first, and call this on one of them. It
    * needs a quorum. A member that is down deletes its copy when it returns.
    *
-   * Rejects with `bucket_runs`, `no_cluster`, `timeout`, `aborted` and `stopped`. After the last three the keys may still
-   * be deleted later, so repeat the call until it succeeds before you use the name again.
+   * Rejects with `bucket_runs`, `no_cluster`, `timeout`, `aborted` and `stopped`. After the last three the keys may
+   * still be deleted later, so repeat the call until it succeeds before you use the name again.
    *
    * ```ts
    * await Bucket.destroy('Sessions');

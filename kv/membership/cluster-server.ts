@@ -174,7 +174,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     await this.#step({ kind: 'tick' });
   }
 
-  /** Only quorate nodes may use the names of the cluster. The runtime answers with the reasons why dials have failed. */
+  /** Only quorate nodes may use the names of the cluster. The runtime answers with the reasons of failed dials. */
   async #reserveNames(): Promise<void> {
     const { peers, unreachable } = this.#state;
     const names = [...lastingNames(this.#state)];

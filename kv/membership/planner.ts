@@ -142,7 +142,7 @@ function planRecovery(roster: Roster, { takeoverMs }: Facts): Plan {
   return blocked('state_lost', roster.nodesThatAre('lost', 'behind'));
 }
 
-/** A member replaces itself after a loss or a rename. A node with a new directory replaces the one that had its name. */
+/** A member replaces itself after a loss or a rename. A node with a new directory replaces its namesake. */
 function planRepair(roster: Roster, { discoveryMs }: Facts): Plan {
   const lost = roster.nodesThatAre('lost').find((node) => roster.mayJoin(node));
   if (lost !== undefined) return replace(lost, lost);

@@ -1,8 +1,7 @@
 /** Names and numbers in a sentence. */
-import type { NodeName } from '../paxos/messages.ts';
 
-export function list(names: readonly NodeName[]): string {
-  if (names.length === 0) return 'nobody';
+export function list(names: readonly string[]): string {
+  if (names.length === 0) return 'no node';
   if (names.length === 1) return names[0] as string;
   return `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
 }

@@ -1,5 +1,6 @@
 /**
- * What a faulty member may answer: lists of keys, feeds of watches, pages of a state transfer. Each is refused as `bad_frame`,
+ * What a faulty member may answer: lists of keys, feeds of watches, pages of a state transfer. Each is refused as
+ * `bad_frame`,
  * or all keys in it that have a value are found again under the term that is listed for them.
  */
 import assert from 'node:assert/strict';

@@ -3,7 +3,8 @@
  * the simulations of whole nodes.
  *
  * A careful oracle allows a step or a loss only while enough complete members remain, so the cluster must recover. It
- * does not wait for running transfers, as the planner does (7.10). A reckless oracle allows everything. Both must be safe.
+ * does not wait for running transfers, as the planner does (7.10). A reckless oracle allows everything.
+ * Both must be safe.
  */
 import { firstConfig, type Step } from '../../kv/membership/config.ts';
 import type { Config, Member, MemberId } from '../../kv/paxos/messages.ts';

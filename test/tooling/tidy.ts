@@ -35,7 +35,9 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
 const FLOORS: Readonly<Record<string, string>> = {
   runtime: 'io term codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
-  kv: 'paxos server storage membership bucket operations watch roles locks keys leader schedule singletons observe node backup otel testing paxtor.ts index.ts cli cli.ts',
+  kv:
+    'paxos server storage membership bucket operations watch roles locks keys leader schedule singletons ' +
+    'observe node backup otel testing paxtor.ts index.ts cli cli.ts',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(

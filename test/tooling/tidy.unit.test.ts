@@ -25,7 +25,7 @@ const planted: readonly (readonly [rule: string, path: string, text: string])[] 
   ['clock', 'runtime/a.ts', `${header}const now = new ${'Date'}();\n`],
   ['heirs', 'kv/a.ts', `${header}const is = a instanceof Pid;\n`],
   ['export-star', 'runtime/index.ts', `${header}export * from './a.ts';\n`],
-  ['arrow', 'kv/cluster/a.ts', `${header}import type {\n  A,\n} from '../bucket/a.ts';\n`],
+  ['arrow', 'kv/membership/a.ts', `${header}import type {\n  A,\n} from '../bucket/a.ts';\n`],
   ['arrow', 'kv/bucket/a.ts', `${header}import { a } from '../operations/run-request.ts';\n`],
   ['arrow', 'supervisors/server/a.ts', `${header}import { a } from '../task/task.ts';\n`],
   ['arrow', 'runtime/codec/a.ts', `${header}export type A = import('../process/a.ts').A;\n`],
@@ -58,6 +58,6 @@ test('a long file with a header and a link to the public registry are accepted',
 test('no folders of the library import each other, however deep they lie', () => {
   const texts = readRepositoryTexts().filter(({ path }) => isLayer(path));
   assert.deepEqual(findCircles(texts), []);
-  const back = { path: 'kv/bucket/disk/a.ts', text: "import type { A } from '../acceptor/a.ts';" };
-  assert.ok(findCircles([...texts, back]).includes('kv/bucket/disk -> kv/bucket/acceptor'));
+  const back = { path: 'kv/storage/keys/a.ts', text: "import type { A } from '../../bucket/acceptor/a.ts';" };
+  assert.ok(findCircles([...texts, back]).includes('kv/storage/keys -> kv/bucket/acceptor'));
 });

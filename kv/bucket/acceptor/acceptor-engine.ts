@@ -80,7 +80,7 @@ export class AcceptorEngine implements LocalAcceptor {
     return this.#table.revision === this.#revision;
   }
 
-  /** Null if there is no reply, or if the proposer gets it after the sync. An error ends this process, not the caller. */
+  /** Null if there is no reply, or if it follows after the sync. An error ends this process, not the caller. */
   local(message: RegisterRequest): RegisterReply | null {
     if (!this.isCurrent) return inactiveReply(message, this.core.place);
     this.#localReply = null;

@@ -38,7 +38,7 @@ const PART_ENTRIES = 2000;
 
 /**
  * Asks what this acceptor holds, without the values: one selected key, or the shards from `from` on, preceded by the
- * number of the next shard. The answer counts like a vote, so it is null unless the member votes (in `epoch`, if given).
+ * number of the next shard. It counts like a vote, so it is null unless the member votes (in `epoch`, if given).
  */
 export type AcceptorCall = Call<
   { readonly kind: 'keys'; readonly selector: Selector | null; readonly from: number; readonly epoch?: number },

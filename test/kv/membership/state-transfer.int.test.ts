@@ -18,7 +18,7 @@ function storedKeys(node: Quorate, name: string): unknown[] {
   return [...(storageOf(node).tables.get(name)?.acceptor.keys.keys() ?? [])].map(decodeKey).sort();
 }
 
-/** A joining node syncs its copy before it proposes its step. Resolves at that point, to the function that continues. */
+/** A joining node syncs its copy before it proposes its step. Resolves at that point, to a function that resumes. */
 function pauseAfterCopy(t: TestContext, node: Quorate): Promise<() => void> {
   return new Promise((resolve) => t.mock.method(storageOf(node), 'whenSynced', resolve, { times: 1 }));
 }

@@ -174,7 +174,7 @@ const NODE: Samples<NodeLogFields> = {
   quorum_reached: [quorum],
   quorum_lost: [{ ...quorum, hasQuorum: false, connected: 1, left: ['n2@db2'] }],
   cluster_changed: [{ ...quorum, joined: ['n4@db4'], promoted: ['n4@db4'], demoted: ['n3@db3'] }],
-  data_lost: [{ ...one, epoch: 1_200_000 }],
+  data_lost: [{ epoch: 1_200_000 }],
   memory_reset: [{ ...nodes, epoch: 2 }],
   disk_recovered: [{}],
   transfer_failed: [detail],
