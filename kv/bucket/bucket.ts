@@ -1,7 +1,7 @@
 /**
  * A bucket on this node: a supervisor with the children `<bucket>.Acceptor`, `.Proposer` and `.Learner`. It must run on
  * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
- * all nodes. A durable bucket keeps them until `Bucket.destroy`.
+ * all voters. A durable bucket keeps them until `Bucket.destroy`.
  */
 import {
   BadArgumentError,
@@ -42,7 +42,7 @@ export interface BucketOptions {
    */
   readonly name?: string | null;
   /**
-   * An ephemeral bucket loses its keys when it has stopped on all nodes. Any other bucket keeps them until
+   * An ephemeral bucket loses its keys when it has stopped on all voters. Any other bucket keeps them until
    * `Bucket.destroy`. Default: false, unless the node's `storage` is `'memory'`. Use the same value on all nodes.
    */
   readonly ephemeral?: boolean;

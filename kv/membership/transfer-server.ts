@@ -69,8 +69,8 @@ export class TransferServer {
   /** Null if this node cannot serve as that source. */
   answer(client: Pid, expected: Expectation, query: TransferQuery): TransferAnswer | null {
     const { storage, saved } = this.#replica;
-    const isSealed = saved.config?.epoch === expected.epoch;
-    if (!storage?.isOpen || !isSealed || saved.id !== expected.id || saved.syncedEpoch < expected.syncedEpoch)
+    // Tables that have just been recovered may still include a destroyed one, until they adopt the configuration.
+    if (storage?.epoch !== expected.epoch || saved.id !== expected.id || saved.syncedEpoch < expected.syncedEpoch)
       return null;
     if (query.kind === 'page') return this.#page(storage.tables.get(query.bucket), query);
     if (query.kind === 'changes') return this.#changes(storage, client);

@@ -69,8 +69,9 @@ export class Storage {
     return this;
   }
 
-  get isOpen(): boolean {
-    return this.#isOpen;
+  /** The epoch that the tables have adopted; 0 before the first `adopt`, and after the end. */
+  get epoch(): number {
+    return this.#isOpen ? (this.#config?.epoch ?? 0) : 0;
   }
 
   get isDurable(): boolean {

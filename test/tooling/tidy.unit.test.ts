@@ -45,7 +45,7 @@ for (const [rule, path, text] of planted) {
 }
 
 test('a folder may import what is below it, and what is there for all', () => {
-  const known = ['./b.ts', '../cluster/a.ts', '../key.ts', '../../runtime/index.ts', '../../runtime/internal.ts'];
+  const known = ['./b.ts', '../membership/a.ts', '../key.ts', '../../runtime/index.ts', '../../runtime/internal.ts'];
   const text = known.map((path) => `import '${path}';\n`).join('');
   assert.deepEqual(findProblems('kv/bucket/a.ts', header + text), []);
 });
@@ -58,6 +58,6 @@ test('a long file with a header and a link to the public registry are accepted',
 test('no folders of the library import each other, however deep they lie', () => {
   const texts = readRepositoryTexts().filter(({ path }) => isLayer(path));
   assert.deepEqual(findCircles(texts), []);
-  const back = { path: 'kv/storage/keys/a.ts', text: "import type { A } from '../../bucket/acceptor/a.ts';" };
-  assert.ok(findCircles([...texts, back]).includes('kv/storage/keys -> kv/bucket/acceptor'));
+  const back = { path: 'kv/storage/keys/a.ts', text: "import type { A } from '../../membership/a.ts';" };
+  assert.ok(findCircles([...texts, back]).includes('kv/storage -> kv/membership'));
 });

@@ -55,7 +55,7 @@ class Run {
         throw error;
       }
       this.#check(isAlive);
-      for (; isAlive() && member.storage.isOpen; await member.pause(2)) this.#change(isAlive);
+      for (; isAlive() && member.storage.epoch > 0; await member.pause(2)) this.#change(isAlive);
       if (!isAlive()) return;
       this.counts.failedSyncs += 1;
       await member.storage.close();
