@@ -80,13 +80,16 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'stopMs * (1 - CLOCK_ERROR ** 2)',
     '0',
   ),
-  control(
-    'true-clocks',
-    '10.9: the next one waits for the slowest clock that a holder may have',
-    'kv/locks/times',
-    'const CLOCK_ERROR = 0.01;',
-    'const CLOCK_ERROR = 0;',
-  ),
+  {
+    ...control(
+      'true-clocks',
+      '10.9: the next one waits for the slowest clock that a holder may have',
+      'kv/locks/times',
+      'const CLOCK_ERROR = 0.01;',
+      'const CLOCK_ERROR = 0;',
+    ),
+    seedsMax: 60,
+  },
   {
     ...control(
       'guards-forgotten',

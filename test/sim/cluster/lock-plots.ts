@@ -28,9 +28,9 @@ interface Stage {
 export function drawPlot(random: Random, { machines, locks, latencyMs }: Parameters): Plot {
   if (locks === null) throw new Error('a plot is about locks');
   const { times, slowest } = locks;
-  // the last machine has no vote yet; the members change only while all of them are heard
-  const isGrowing = machines > VOTERS && random.chance(0.6);
-  const holder = isGrowing ? machines - 1 : slowest;
+  // The last machine has no vote, so the members can change without hearing it.
+  const isChanging = machines > VOTERS && random.chance(0.6);
+  const holder = isChanging ? machines - 1 : slowest;
   const others = Array.from({ length: machines }, (_, place) => place).filter((place) => place !== holder);
   if (random.chance(0.5)) others.reverse();
   const stage: Stage = {
@@ -43,7 +43,7 @@ export function drawPlot(random: Random, { machines, locks, latencyMs }: Paramet
   };
   const isFar = latencyMs[0] > 1 && times.fenceMs > 1000;
   const ways = isFar ? [slowAnswers, slowAnswers, ...WAYS] : WAYS;
-  const faults = isGrowing ? growing(stage) : random.pick(ways)(stage);
+  const faults = isChanging ? changing(stage) : random.pick(ways)(stage);
   const busyMs = Math.max(...faults.map(({ atMs }) => atMs)) + stage.forMs + REST_MS;
   const [first, second] = others as [number, number];
   const asks = [
@@ -82,11 +82,11 @@ function slowAnswers(stage: Stage): readonly PlannedFault[] {
 }
 
 /** It is not heard, and hears that the members change. */
-function growing(stage: Stage): readonly PlannedFault[] {
+function changing(stage: Stage): readonly PlannedFault[] {
   const { random, others, cutMs } = stage;
   return [
     unheard(stage, cutMs),
-    fault(stage, 'grow', { a: others[0] as number, atMs: cutMs + random.between(200, 800) }),
+    fault(stage, 'wipe', { a: others[2] as number, atMs: cutMs + random.between(50, 500), forMs: 0, isTold: true }),
   ];
 }
 

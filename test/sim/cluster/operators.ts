@@ -12,8 +12,6 @@ const REFUSALS: readonly string[] = [
   'member_already',
   'no_member',
   'no_cluster',
-  'not_connected',
-  'state_unusable',
   'stopped',
 ];
 
@@ -68,7 +66,11 @@ export class Operators {
     const at = usable.find((site) => hardStates.of(site)?.config?.epoch === config?.epoch);
     if (config === null || at === undefined) return;
     const members = usable.slice(0, 1 + this.#world.random.below(config.size)).map(({ name }) => name);
-    const force = (): Promise<void> => this.#world.system.Cluster.forceReset({ cluster: config.cluster, members });
+    // It is refused while a crashed member with data still seems connected. The caller tries again.
+    const force = (): Promise<void> =>
+      this.#world.system.Cluster.forceReset({ cluster: config.cluster, members }).catch((error: unknown) =>
+        this.#world.note(at.place, 'refuses', String(error)),
+      );
     this.isForcing = true;
     void this.#request(at, `force a reset to ${members.join()}`, force).then(() => (this.isForcing = false));
   }
