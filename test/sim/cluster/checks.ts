@@ -74,6 +74,7 @@ export class Checks {
     const { epoch, config } = acceptor;
     if (config === null || !hasMember(config, hard.id) || epoch > (hard.config?.epoch ?? 0))
       throw new Violation(`${site.name} votes in epoch ${epoch}, but has not saved that it is a member of it`);
+    if (this.#hardStates.hasLostTables(site)) throw new Violation(`${site.name} votes with lost or damaged tables`);
     const voter = `${hard.id} ${epoch}`;
     if ((this.#generations.get(voter) ?? hard.generation) !== hard.generation)
       throw new Violation(`${site.name} has lost its tables in epoch ${epoch}, and votes in that epoch again`);

@@ -27,7 +27,7 @@ const PATIENCE_MS = 60_000;
 /** On slow disks, the timeout is this many disk operations instead. */
 const SAVES_MAX = 150;
 /** How often an operator checks whether the cluster needs a reset. */
-const RESCUE_MS = 700;
+const RESCUE_MS = 1500;
 
 class Run {
   readonly world: World;

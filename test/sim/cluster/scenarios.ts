@@ -122,7 +122,8 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     faults: {
       shrink: [1, 3],
       grow: [0, 3],
-      resize: [0, 2],
+      resize: [1, 3],
+      nodeSplit: [1, 4],
       replace: [0, 1],
       crash: [0, 3],
       link: [0, 2],
@@ -181,7 +182,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     busyMs: [500, 2500],
     faultMsMax: 800,
     locks: { asks: [20, 50] },
-    faults: { membersOut: [1, 1], crash: [0, 3], nodeSplit: [0, 2] },
+    faults: { membersOut: [0, 1], crash: [3, 7], nodeSplit: [0, 2] },
   }),
   scenario('lifetimes', 'keys are bound to processes, nodes, other keys and times', {
     bound: [0.5, 1],
