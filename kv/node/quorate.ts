@@ -260,6 +260,8 @@ class RunningQuorate implements Quorate {
       asListener(() => tellListeners(this.#events, 'log', ...line));
     });
     node.afterStop(unsubscribe);
+    // A simulated node that crashes while it starts is never stopped.
+    env?.atEnd?.(unsubscribe);
   }
 
   async start(): Promise<void> {
