@@ -119,7 +119,6 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
       'isLate(ticket)',
     ),
     scenario: 'cluster/lock-crowds',
-    seedFrom: 105,
     seedsMax: 60,
   },
 ];
