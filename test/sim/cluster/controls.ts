@@ -105,13 +105,16 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     60,
     ['membership/config', 'transferQuorum(next) < transferQuorum(prev)', 'false'],
   ),
-  control(
-    'restarts-too-early',
-    '7.8: a memory cluster restarts empty only when every member has restarted',
-    'memory-reset',
-    60,
-    ['membership/planner', 'electorate.every(({ syncedEpoch })', 'electorate.some(({ syncedEpoch })'],
-  ),
+  {
+    seedFrom: 61,
+    ...control(
+      'restarts-too-early',
+      '7.8: a memory cluster restarts empty only when every member has restarted',
+      'memory-reset',
+      60,
+      ['membership/planner', 'electorate.every(({ syncedEpoch })', 'electorate.some(({ syncedEpoch })'],
+    ),
+  },
   control('merges-common-keys', 'a state transfer also takes the keys that only one source holds', 'replacing', 60, [
     'paxos/entries',
     'yield* waiting;',

@@ -92,7 +92,7 @@ export class Ledger {
     if (config === null) return;
     const complete = world.sites.filter((site) => {
       const hard = this.#hardStates.of(site);
-      return hard !== null && isComplete(config, hard) && world.storageOf(site)?.isOpen === true;
+      return hard !== null && isComplete(config, hard) && world.storageOf(site) !== null;
     });
     for (const item of this.#items) {
       const lacking = complete.filter((site) => isOutdated(item, this.#versionOn(site, item)));

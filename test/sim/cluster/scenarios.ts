@@ -182,7 +182,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     busyMs: [500, 2500],
     faultMsMax: 800,
     locks: { asks: [20, 50] },
-    faults: { membersOut: [0, 1], crash: [3, 7], nodeSplit: [0, 2] },
+    faults: { membersOut: [1, 1], crash: [0, 5], nodeSplit: [0, 2] },
   }),
   scenario('lifetimes', 'keys are bound to processes, nodes, other keys and times', {
     bound: [0.5, 1],

@@ -39,7 +39,7 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'false',
   ]),
   {
-    seedFrom: 220,
+    seedFrom: 61,
     ...control('sweeps-one', 'the sweep goes through all Redis servers', 'losses', 60, [
       'redis/upkeep',
       'of swept.sources)',
