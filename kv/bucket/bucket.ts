@@ -43,7 +43,7 @@ export interface BucketOptions {
   readonly name?: string | null;
   /**
    * An ephemeral bucket loses its keys when it has stopped on all voters. Any other bucket keeps them until
-   * `Bucket.destroy`. Default: false, unless the node's `storage` is `'memory'`. Use the same value on all nodes.
+   * `Bucket.destroy`. Default: false, unless the cluster's `storage` is `'memory'`. Use the same value on all nodes.
    */
   readonly ephemeral?: boolean;
   /** Keeps the bucket on Redis or Valkey servers instead of the nodes: `redis([...])`. */

@@ -67,7 +67,7 @@ export interface BucketUp {
   readonly kind: 'bucketUp';
   readonly bucket: string;
   readonly supervisor: Pid;
-  /** Null stands for the default, which depends on the node's storage. */
+  /** Null stands for the default, which depends on the storage. */
   readonly ephemeral: boolean | null;
 }
 

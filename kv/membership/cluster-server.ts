@@ -205,7 +205,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (this.#supervisors.get(bucket)?.equals(supervisor) === true) return;
     this.#supervisors.set(bucket, supervisor);
     this.self.monitor(supervisor);
-    await this.#step({ kind: 'bucketUp', bucket, isEphemeral: ephemeral ?? this.#state.hard.storage === 'memory' });
+    await this.#step({ kind: 'bucketUp', bucket, isEphemeral: ephemeral });
   }
 
   async #onDown({ object: pid, ref }: Down): Promise<void> {

@@ -9,7 +9,7 @@
 import type { NodeName } from '../paxos/messages.ts';
 import { destroyedEpoch, withoutTables, type HardState } from '../storage/hard-state.ts';
 import { driveTransfer, onTransferEvent } from './catch-up.ts';
-import { admitBuckets, expiredBucket } from './ephemeral.ts';
+import { addBucket, admitBuckets, expiredBucket } from './ephemeral.ts';
 import type { NodeStatus, PeerMessage } from './messages.ts';
 import { acceptedPeers, announce, onDown, onStatus } from './peers.ts';
 import { planNext } from './planner.ts';
@@ -94,8 +94,7 @@ function apply(state: State, input: Input, context: Context): void {
     case 'discovered':
       return void Object.assign(state, { join: input.names, discoveryFailure: input.failure });
     case 'bucketUp':
-      if (input.isEphemeral) state.question += 1;
-      return void state.buckets.set(input.bucket, { isServing: !input.isEphemeral, epoch: null });
+      return addBucket(state, input.bucket, input.isEphemeral);
     case 'bucketDown':
       return void state.buckets.delete(input.bucket);
     case 'request':

@@ -9,6 +9,12 @@ import { areAllInformed } from './peers.ts';
 import type { Roster } from './roster.ts';
 import { rosterOf, type State } from './state.ts';
 
+export function addBucket(state: State, name: string, isEphemeral: boolean | null): void {
+  const mayBeEphemeral = isEphemeral ?? state.hard.storage === 'memory';
+  if (mayBeEphemeral) state.question += 1;
+  state.buckets.set(name, { isEphemeral, isServing: !mayBeEphemeral, epoch: null });
+}
+
 /** Lets starting buckets serve as soon as they may. */
 export function admitBuckets(state: State): void {
   const roster = rosterOf(state);
@@ -18,7 +24,9 @@ export function admitBuckets(state: State): void {
     if (roster.electorate.length >= roster.quorum) bucket.epoch ??= roster.config.epoch;
     const wasDestroyed = destroyedEpoch(roster.config, name) > (bucket.epoch ?? Infinity);
     const isEmpty = roster.voters.filter(({ tables }) => !tables.includes(name)).length >= roster.quorum;
-    bucket.isServing = wasDestroyed || isEmpty || nodesServing(roster, name).length > 0;
+    // A memory node's default must not delete what the members keep on disk.
+    const isDurable = bucket.isEphemeral === null && roster.config.storage === 'disk';
+    bucket.isServing = isDurable || wasDestroyed || isEmpty || nodesServing(roster, name).length > 0;
   }
 }
 

@@ -56,7 +56,9 @@ export type RequestAnswer = PlainError | null;
 
 /** A bucket whose supervision tree runs on this node. */
 export interface LocalBucket {
-  /** False while an ephemeral bucket finds out whether its keys are still valid (buckets.ts). */
+  /** Null stands for the default: true if both the node and its cluster have memory storage. */
+  readonly isEphemeral: boolean | null;
+  /** False while an ephemeral bucket finds out whether its keys are still valid (ephemeral.ts). */
   isServing: boolean;
   /** As in `OpenRequest`. */
   epoch: number | null;
@@ -127,7 +129,7 @@ export type Input =
   | { readonly kind: 'down'; readonly name: NodeName }
   | { readonly kind: 'unreachable'; readonly reasons: ReadonlyMap<NodeName, string> }
   | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
-  | { readonly kind: 'bucketUp'; readonly bucket: string; readonly isEphemeral: boolean }
+  | { readonly kind: 'bucketUp'; readonly bucket: string; readonly isEphemeral: boolean | null }
   | { readonly kind: 'bucketDown'; readonly bucket: string }
   | { readonly kind: 'request'; readonly id: number; readonly request: ClusterRequest; readonly timeoutMs: number }
   | { readonly kind: 'withdraw'; readonly id: number }

@@ -53,6 +53,19 @@ for (const { storage, options, isEphemeral } of KINDS) {
     }));
 }
 
+test('a memory node that starts a stopped bucket of a disk cluster does not delete its keys', () =>
+  withInside(async (cluster) => {
+    const voters = await startThree(cluster);
+    await startBucket(voters);
+    await voters[0].kv.put('key', 'old', { bucket });
+    await stopBucket(voters);
+    const d = await startReady(cluster, 4, { storage: 'memory' });
+    await launch(d, {});
+    await untilCondition(d, { code: 'bucket_without_quorum', bucket });
+    await startBucket(voters);
+    await assertValue(voters[0], 'old');
+  }));
+
 test('after a restart of all nodes, an ephemeral bucket waits for the last member and then starts empty', () =>
   withInside(async (cluster) => {
     const options = { buckets: [{ bucket, ephemeral: true }] };
