@@ -68,7 +68,7 @@ test('a disk that fills up at any point is reported once, and no file stays open
     const member = await StoredMember.create({ seed, wasteBytesMin: 500 });
     const { acceptor } = member.table('bucket');
     member.disk.freeBytes = 100 * (seed + 3);
-    for (let i = 0; member.storage.isOpen; await member.pause(20)) member.set('bucket', `k${i++ % 40}`, 'value');
+    for (let i = 0; member.storage.epoch > 0; await member.pause(20)) member.set('bucket', `k${i++ % 40}`, 'value');
     await member.storage.close();
     assert.deepEqual(
       [member.errors.map((error) => hasCode(error, 'ENOSPC')), acceptor.active, member.disk.openFiles],
