@@ -1,7 +1,7 @@
 /** The steps from one configuration of the cluster to the next (PROTOCOL.md, 7). */
 import type { Config, Member, MemberId } from '../paxos/messages.ts';
 import { transferQuorum } from '../paxos/transfer.ts';
-import type { ClusterConfig, StorageKind } from '../storage/hard-state.ts';
+import type { ClusterConfig, HardState, StorageKind } from '../storage/hard-state.ts';
 
 export type Step =
   /** Gives a vacant vote to a node, or a new vote if `grows` is set. */
@@ -63,6 +63,18 @@ export function forcedConfig(prev: ClusterConfig, members: readonly Member[], ra
   const epoch = (Math.floor(prev.epoch / FORCED_EPOCHS) + 1) * FORCED_EPOCHS + Math.floor((random * FORCED_EPOCHS) / 2);
   const size = Math.min(prev.size, 2 * members.length - 1);
   return { ...prev, epoch, size, members, syncEpoch: epoch, resetEpoch: epoch, prev: withoutHistory(prev) };
+}
+
+/**
+ * A memory cluster becomes a disk cluster once all of its members use a disk. Otherwise a memory node could still take
+ * a vote, or treat a bucket as ephemeral, and so lose keys that were acknowledged as durable.
+ */
+export function withStorageOf(
+  config: ClusterConfig,
+  nodes: readonly Pick<HardState, 'id' | 'storage'>[],
+): ClusterConfig {
+  const usesDisk = ({ id }: Member): boolean => nodes.some((node) => node.id === id && node.storage === 'disk');
+  return config.members.every(usesDisk) ? { ...config, storage: 'disk' } : config;
 }
 
 /** Whether an operator has forced a configuration between these two. */

@@ -6,7 +6,7 @@ import { isLower, sameBallot } from '../paxos/ballot.ts';
 import type { MemberId, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import type { ClusterConfig, Vote } from '../storage/hard-state.ts';
-import { firstConfig, nextConfig } from './config.ts';
+import { firstConfig, nextConfig, withStorageOf } from './config.ts';
 import type { NodeStatus, VoteReply, VoteRequest } from './messages.ts';
 import { bootstrapElectorate, type Proposal } from './planner.ts';
 import { backOff, learn, ownProposal, rosterOf, type Context, type Round, type State } from './state.ts';
@@ -107,7 +107,7 @@ function proposedConfig(state: State, context: Context): ClusterConfig | null {
   if (step === undefined || context.nowMs < noteIntent(state, context.nowMs)) return null;
   if (step.kind === 'bootstrap')
     return firstConfig(context.newId().slice(0, 16), state.settings.clusterSize, step.members, storage);
-  return config && nextConfig(config, step);
+  return config && withStorageOf(nextConfig(config, step), state.nodes);
 }
 
 function abandon(state: State, context: Context): void {

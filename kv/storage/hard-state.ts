@@ -5,7 +5,7 @@ import type { Ballot, Config, MemberId, NodeName } from '../paxos/messages.ts';
 export type StorageKind = 'memory' | 'disk';
 
 export interface ClusterConfig extends Config {
-  /** The storage that the cluster was bootstrapped with. A memory node never gets a vote in a disk cluster. */
+  /** `disk` from the moment when all members use a disk. A memory node never gets a vote in a disk cluster. */
   readonly storage: StorageKind;
   /** A table of such a bucket is void if it was created before that epoch. */
   readonly destroyed: readonly { readonly bucket: string; readonly epoch: number }[];

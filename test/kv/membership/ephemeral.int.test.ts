@@ -5,7 +5,7 @@ import { Supervisor } from '../../../supervisors/index.ts';
 import { assertAnswer } from '../../kit/answers.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 import { assertEmpty, assertKeys, namesOf, startReady, startThree, untilCondition } from './live.ts';
 
 const bucket = 'Extra';
@@ -53,17 +53,28 @@ for (const { storage, options, isEphemeral } of KINDS) {
     }));
 }
 
+async function assertOutlivesMemoryNode(cluster: InsideCluster, voters: [Quorate, ...Quorate[]]): Promise<void> {
+  await startBucket(voters);
+  await voters[0].kv.put('key', 'old', { bucket });
+  await stopBucket(voters);
+  const d = await startReady(cluster, 4, { storage: 'memory' });
+  await launch(d, {});
+  await untilCondition(d, { code: 'bucket_without_quorum', bucket });
+  await startBucket(voters);
+  await assertValue(voters[0], 'old');
+}
+
 test('a memory node that starts a stopped bucket of a disk cluster does not delete its keys', () =>
+  withInside(async (cluster) => assertOutlivesMemoryNode(cluster, await startThree(cluster))));
+
+test('a memory node does not delete a stopped bucket after all voters have switched from memory to disk', () =>
   withInside(async (cluster) => {
-    const voters = await startThree(cluster);
-    await startBucket(voters);
-    await voters[0].kv.put('key', 'old', { bucket });
-    await stopBucket(voters);
-    const d = await startReady(cluster, 4, { storage: 'memory' });
-    await launch(d, {});
-    await untilCondition(d, { code: 'bucket_without_quorum', bucket });
-    await startBucket(voters);
-    await assertValue(voters[0], 'old');
+    const voters = await startThree(cluster, { storage: 'memory' });
+    for (const [i, voter] of voters.entries()) {
+      await voter.stop();
+      voters[i] = await startReady(cluster, i + 1);
+    }
+    await assertOutlivesMemoryNode(cluster, voters);
   }));
 
 test('after a restart of all nodes, an ephemeral bucket waits for the last member and then starts empty', () =>
