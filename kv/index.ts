@@ -9,9 +9,7 @@
  * members does, or their disks; `pid:`, `node:`, `key:` and `until:` end a key when a majority observed the end, a
  * little later than it was; nothing across keys.
  *
- * A member that restarted has forgotten its values and takes them over from the others before it votes again; a node
- * that is stopped hands its seats to one that has none; `Cluster` resizes, replaces members, and says in words what is
- * waited for.
+ * Voters keep the keys on disk, and `Cluster` adds, removes and replaces them. See docs/guarantees.md.
  */
 export type { ChangeFunction } from './operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';

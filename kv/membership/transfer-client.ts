@@ -16,7 +16,6 @@ import { FieldReader, malformed, readBallot, readCount, roundMaxOf } from '../st
 import type { KeyTable } from '../storage/keys/key-table.ts';
 import { assertEntry } from '../storage/storable.ts';
 import type { Changes, Storage } from '../storage/storage.ts';
-import type { NodeStatus } from './messages.ts';
 import type { Transfer, TransferEvent } from './state.ts';
 import type { ChangedKeys, Page, TransferQuery } from './transfer-server.ts';
 
@@ -26,7 +25,7 @@ const PENDING_BYTES_MAX = 2 ** 20;
 /** Before the step, changes are copied until only this many are left, at most three times. */
 const FEW_CHANGES = 1000;
 const CHANGE_ROUNDS = 3;
-const KEYS_PER_QUERY = 500;
+const KEYS_PER_QUERY = 2000;
 const KEY_BYTES_PER_QUERY = 64 * 1024;
 
 const isBuckets = listOf(isText);
@@ -131,7 +130,7 @@ class TransferClient {
     const changes: Changes = new Map();
     for (const source of this.#job.transfer.sources) {
       for (let isOver = false; !isOver;) {
-        const part = await this.#ask<ChangedKeys>(source, { kind: 'changes' }, isChangedKeys);
+        const part = (await this.#askAll<ChangedKeys>({ kind: 'changes' }, isChangedKeys, [source])).flat();
         for (const { bucket, key } of part)
           changes.set(bucket, (changes.get(bucket) ?? new KeyMap<true>()).set(key, true));
         isOver = part.length === 0;
@@ -169,20 +168,23 @@ class TransferClient {
     this.#job.report({ kind: 'transferProgress', id: this.#job.transfer.id, copiedKeys: this.#copiedKeys });
   }
 
-  async #askAll<T>(query: TransferQuery, shape: Shape): Promise<T[]> {
+  /** Asks the sources in parallel. */
+  async #askAll<T>(query: TransferQuery, shape: Shape, sources = this.#job.transfer.sources): Promise<T[]> {
+    const self = this.#self;
+    const requests = sources.map(({ name, id, syncedEpoch }) => {
+      const request = { kind: 'transfer', expected: { id, syncedEpoch, epoch: this.config.epoch }, query };
+      return [name, GenServer.sendRequest(tuple2(CLUSTER, nameAtom(name)), request, { self })] as const;
+    });
     const answers: T[] = [];
-    for (const source of this.#job.transfer.sources) answers.push(await this.#ask<T>(source, query, shape));
+    for (const [name, request] of requests) {
+      const response = await GenServer.receiveResponse(request, { self, timeoutMs: ANSWER_MS });
+      this.#signal.throwIfAborted();
+      const answer: unknown = response?.kind === 'reply' ? response.reply : null;
+      if (answer === null) throw new Error(`${name} is no longer a source`);
+      if (!shape(answer)) throw malformed(`an answer from ${name}`);
+      answers.push(answer as T);
+    }
     return answers;
-  }
-
-  async #ask<T>({ name, id, syncedEpoch }: NodeStatus, query: TransferQuery, shape: Shape): Promise<T> {
-    const request = { kind: 'transfer', expected: { id, syncedEpoch, epoch: this.config.epoch }, query };
-    const options = { self: this.#self, timeoutMs: ANSWER_MS };
-    const answer: unknown = await GenServer.call(tuple2(CLUSTER, nameAtom(name)), request, options);
-    this.#signal.throwIfAborted();
-    if (answer === null) throw new Error(`${name} is no longer a source`);
-    if (!shape(answer)) throw malformed(`an answer from ${name}`);
-    return answer as T;
   }
 }
 

@@ -14,8 +14,8 @@ import type { Replica } from '../storage/replica.ts';
 import type { Changes, Storage } from '../storage/storage.ts';
 import type { Table } from '../storage/table.ts';
 
-/** Votes share the thread and the connection with these pages, so they are small. */
-const PAGE_BYTES = 64 * 1024;
+/** Larger pages would delay the votes that share the thread and the connection with them. */
+const PAGE_BYTES = 256 * 1024;
 
 /** What the client believes about the source. It gets no data unless all of it is true. */
 export interface Expectation extends Progress {

@@ -11,6 +11,8 @@ import type { Signal } from '../term/signal.ts';
 import type { ProcessInfo } from './self.ts';
 
 export interface Outside {
+  /** Whether this thread has the connections of the node. */
+  readonly isSystemThread: boolean;
   /** To another thread of this node. The signal's terms are encoded before this returns. @throws `not_sendable` */
   toThread(thread: number, signal: Signal): void;
   /**
@@ -81,6 +83,7 @@ export interface OffloadWork {
 /** A node of one thread that knows no other node: whatever leaves it is lost at once. */
 export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () => void) => void): Outside {
   return {
+    isSystemThread: true,
     toThread: () => undefined,
     toNode(node) {
       defer(() => onNodeLost(node));

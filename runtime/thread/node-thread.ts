@@ -161,7 +161,7 @@ export class NodeThread implements Outside {
     );
   }
 
-  get #isSystem(): boolean {
+  get isSystemThread(): boolean {
     return this.#options.thread === this.#options.systemThread;
   }
 
@@ -180,7 +180,7 @@ export class NodeThread implements Outside {
 
   toNode(node: Atom, signal: Signal): boolean {
     if (this.network !== null) return this.network.send(node, signal);
-    const bytes = this.#isSystem ? 0 : this.mesh.forward(this.#options.systemThread, node, signal);
+    const bytes = this.isSystemThread ? 0 : this.mesh.forward(this.#options.systemThread, node, signal);
     this.#wanted.add(node);
     if (bytes > 0) return this.#window.forwarded(node, bytes);
     this.#loseLater(node);
@@ -218,7 +218,7 @@ export class NodeThread implements Outside {
   watchNode(node: Atom): void {
     if (this.network !== null) return this.network.watch(node);
     this.#wanted.add(node);
-    if (this.#isSystem || !this.mesh.watchNode(this.#options.systemThread, node)) this.#loseLater(node);
+    if (this.isSystemThread || !this.mesh.watchNode(this.#options.systemThread, node)) this.#loseLater(node);
   }
 
   async connect(node: Atom): Promise<boolean> {
@@ -264,7 +264,8 @@ export class NodeThread implements Outside {
   attach(thread: number, port: MessagePort, table: SharedArrayBuffer): void {
     this.#views[thread] = new Float64Array(table);
     this.mesh.attach(thread, port);
-    if (this.#isSystem) for (const [node, hasProcesses] of this.#nodes) this.mesh.tellUp(thread, node, hasProcesses);
+    if (this.isSystemThread)
+      for (const [node, hasProcesses] of this.#nodes) this.mesh.tellUp(thread, node, hasProcesses);
   }
 
   isIsolated(pid: Pid): boolean {
@@ -340,7 +341,7 @@ export class NodeThread implements Outside {
 
   onConnected(node: Atom, hasProcesses: boolean): void {
     this.#addNode(node, hasProcesses);
-    if (this.#isSystem) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node, hasProcesses);
+    if (this.isSystemThread) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node, hasProcesses);
   }
 
   /** @param connectionId the connection that ended; 0 when there was none */
@@ -352,7 +353,7 @@ export class NodeThread implements Outside {
     this.farRelations.onNodeLost(node);
     this.scheduler.relations.onNodeLost(node);
     this.scheduler.spawner.onLost(node);
-    if (this.#isSystem) this.mesh.tellLost(node, connectionId);
+    if (this.isSystemThread) this.mesh.tellLost(node, connectionId);
   }
 
   #onMalformed(connectionId: number, why: string): void {
@@ -361,7 +362,7 @@ export class NodeThread implements Outside {
   }
 
   #askSystem(question: readonly unknown[]): Promise<unknown> {
-    return this.#isSystem ? answerTo(question, this.#answers) : this.#ask(this.#options.systemThread, question);
+    return this.isSystemThread ? answerTo(question, this.#answers) : this.#ask(this.#options.systemThread, question);
   }
 
   #ask(thread: number, question: readonly unknown[]): Promise<unknown> {

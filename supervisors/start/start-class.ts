@@ -72,7 +72,8 @@ export async function startClass(
       self.spawnMonitor(STARTABLE, exportedOf(behaviour), [args, starter, packName(name)], { node, link });
     return startAndWait(self, start, link, options);
   }
-  if (thread === undefined) {
+  // Loading a module takes real time, which a simulated node does not wait for.
+  if (thread === undefined || (thread === 'system' && innerOf(self).scheduler.outside.isSystemThread)) {
     const run = (own: Self, starter: Starter): Promise<void> => behaviour.runIn(own, args, starter, name);
     return startAndWait(self, (starter) => self.spawn((own) => run(own, starter), { link }), link, options);
   }

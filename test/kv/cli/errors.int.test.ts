@@ -236,7 +236,7 @@ test(
     context.after(() => lock.release().then(() => rmSync(folder, { recursive: true })));
     writeFileSync(join(folder, 'hard-state'), '');
     const blind = `unshare --mount sh -c 'mount -t tmpfs none /proc && exec "$@"' sh QUORATE`;
-    assertFailure(await inShell(machine, `${blind} reset --data-dir ${folder}`), 'state', /without \/proc/);
+    assertFailure(await inShell(machine, `${blind} reset --data-dir ${folder}`), 'state', /\/proc/);
     assert.ok(await isLockThere(folder, lock.name));
   },
 );

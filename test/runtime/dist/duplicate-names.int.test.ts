@@ -24,7 +24,7 @@ test('two nodes of one name are named in the log; a new life that takes over is 
   assert.ok(log.has('name_twice', { peer: 'web@127.0.0.1', remote: /^127/, otherRemote: /^127/ }), log.describe());
 });
 
-test('the status of a member names them, and so does their own, until one is stopped', async (t) => {
+test('the status of a member reports two nodes with the same name until one is stopped', async (t) => {
   const [hub, web] = ['n1@127.0.0.1', 'n2@127.0.0.1'];
   const resolve = (to: string): Address | null =>
     to === hub ? { host: '127.0.0.1', port: member.node.port ?? 0 } : null;
@@ -37,9 +37,9 @@ test('the status of a member names them, and so does their own, until one is sto
   await client.ready();
   assert.deepEqual(member.status?.waits, []);
   assert.ok(await twin.connect(hub));
-  const isNamed = (): boolean => /two nodes run as n2@127.0.0.1/.test(String(member.status?.waits));
-  await until(() => member.status?.nonVoters.length === 1 && isNamed(), 'the twins to be named', 30_000);
-  await until(() => /another node runs as n2@127.0.0.1 too/.test(String(client.status?.waits)), 'it to know');
+  const isReported = (): boolean =>
+    member.status?.conditions.some((one) => one.code === 'peer_unreachable' && one.reason === 'name_twice') === true;
+  await until(isReported, 'the duplicate name to be reported', 30_000);
   await twin.stop();
-  await until(() => !/oust/.test(String([member.status?.waits, client.status?.waits])), 'the lines to go', 60_000);
+  await until(() => !isReported(), 'the condition to end', 60_000);
 });
