@@ -39,7 +39,7 @@ export class StoreError extends QuorateError {
 }
 
 /**
- * A boot record, or values on the disk, that cannot be used. `code`: `state_in_use`, `state_damaged`, `state_foreign`,
+ * A data directory that cannot be used. `code`: `state_in_use`, `state_damaged`, `state_foreign`,
  * `state_unusable`.
  */
 export class StateError extends QuorateError {

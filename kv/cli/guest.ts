@@ -50,10 +50,10 @@ export async function startGuest(
     const { clusterSize, members } = await waitForBootstrap(asking, quorumMs);
     const options = {
       clusterSize,
-      founders: [],
+      initialMembers: [],
       join: members,
       dataDir: null,
-      mayFound: false,
+      mayBootstrap: false,
       replaceAfterMs: Infinity,
       takesAnySize: true,
     };

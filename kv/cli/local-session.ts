@@ -125,7 +125,7 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
 }
 
 function initialMembersOf({ founders, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
-  return founders ?? checkClusterOptions(node.name, { clusterSize }).founders;
+  return founders ?? checkClusterOptions(node.name, { clusterSize }).initialMembers;
 }
 
 /** Starts the node of the given number, or of the lowest one that nobody has. */

@@ -242,7 +242,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       const { hard } = state;
       const context = this.#context();
       if (input.kind === 'trouble') this.#replica.closeTables();
-      step(state, input.kind === 'trouble' ? { ...input, saved: this.#replica.saved } : input, context);
+      step(state, input, context);
       input = state.hard === hard ? null : { kind: 'tick' };
       try {
         if (canSave(state) && state.hard !== this.#replica.saved) await this.#replica.save(state.hard);
@@ -262,6 +262,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const tables = [...(this.#replica.storage?.tables.values() ?? [])].filter(({ acceptor }) => acceptor.keys.size > 0);
     return {
       nowMs: env.now(),
+      saved: this.#replica.saved,
       tables: tables.map(({ info }) => info.bucket),
       effects: [],
       random: () => env.random(),
@@ -326,7 +327,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   #trouble({ code, message }: StateError): Input {
     const kind = code === 'state_unusable' ? 'failed' : 'damaged';
-    return { kind: 'trouble', trouble: { kind, detail: message }, saved: this.#replica.saved };
+    return { kind: 'trouble', trouble: { kind, detail: message } };
   }
 
   readonly #post = (input: Input): void => {

@@ -39,7 +39,7 @@ function planCondition(state: State, plan: Proposal | Blocked): Condition {
   const code = plan.blocked;
   switch (code) {
     case 'bootstrap_waiting':
-      return { code, nodes, needed: quorumSize(Math.max(settings.clusterSize, settings.founders.length)) };
+      return { code, nodes, needed: quorumSize(Math.max(settings.clusterSize, settings.initialMembers.length)) };
     case 'no_quorum': {
       const roster = rosterOf(state) as Roster;
       const joining = namesOf(roster.nodes.filter((node) => roster.standingOf(node) === null && !isGuest(node)));

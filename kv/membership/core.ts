@@ -10,7 +10,7 @@ import type { NodeName } from '../paxos/messages.ts';
 import { destroyedEpoch, withoutTables, type HardState } from '../storage/hard-state.ts';
 import { driveTransfer, onTransferEvent } from './catch-up.ts';
 import { addBucket, admitBuckets, expiredBucket } from './ephemeral.ts';
-import type { NodeStatus, PeerMessage } from './messages.ts';
+import type { NodeStatus, PeerMessage, Trouble } from './messages.ts';
 import { acceptedPeers, announce, onDown, onStatus } from './peers.ts';
 import { planNext } from './planner.ts';
 import { closeRequest, currentRequest, openRequest, settleRequests } from './requests.ts';
@@ -104,7 +104,7 @@ function apply(state: State, input: Input, context: Context): void {
     case 'opened':
       return onOpened(state, context);
     case 'trouble':
-      return onTrouble(state, input, context);
+      return onTrouble(state, input.trouble, context);
     default:
       return onTransferEvent(state, input, context);
   }
@@ -118,7 +118,8 @@ function onMessage(state: State, from: NodeName, message: PeerMessage, context: 
 }
 
 /** The node stops voting and keeps serving as a non-voting node. It learns newer configurations from its peers. */
-function onTrouble(state: State, { trouble, saved }: Input & { kind: 'trouble' }, context: Context): void {
+function onTrouble(state: State, trouble: Trouble, context: Context): void {
+  const { saved } = context;
   if (state.hard.copyOf !== null) return;
   if (canSave(state)) state.hard = saved.storage === 'memory' ? withoutTables(saved) : saved;
   Object.assign(state, { trouble, isOpening: false, round: null, transfer: null });
@@ -175,9 +176,9 @@ function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus
     name,
     id,
     startedAt,
-    initialMembers: settings.founders,
+    initialMembers: settings.initialMembers,
     clusterSize: settings.clusterSize,
-    mayBootstrap: settings.mayFound,
+    mayBootstrap: settings.mayBootstrap,
     storage,
     cluster: config?.cluster ?? null,
     epoch: config?.epoch ?? 0,
@@ -198,13 +199,13 @@ function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus
 
 function observeMembers(state: State, roster: Roster, nowMs: number): Partial<NodeStatus> {
   const {
-    settings: { founders, replaceAfterMs },
+    settings: { initialMembers, replaceAfterMs },
     missingSinceMs,
   } = state;
   const known = [...namesOf(roster.nodes), ...namesOf(roster.config.members)];
-  const isForming = roster.vacancies > 0 && roster.config.size <= founders.length;
+  const isForming = roster.vacancies > 0 && roster.config.size <= initialMembers.length;
   const missing = namesOf(roster.membersThatAre('missing', 'failed'));
-  if (isForming) missing.push(...founders.filter((name) => !known.includes(name)));
+  if (isForming) missing.push(...initialMembers.filter((name) => !known.includes(name)));
   for (const name of missingSinceMs.keys()) if (!missing.includes(name)) missingSinceMs.delete(name);
   for (const name of missing) if (!missingSinceMs.has(name)) missingSinceMs.set(name, nowMs);
   const seesQuorum = roster.electorate.length >= roster.quorum;
@@ -215,7 +216,7 @@ function observeMembers(state: State, roster: Roster, nowMs: number): Partial<No
 
 /** Whether a cluster, or a node that runs on the original of this directory, may not have answered yet. */
 function awaitsAnswers({ settings, join, peers, unreachable, hard }: State): boolean {
-  // Anybody can dial with a wrong cookie under a node's name, so that does not show where the node is.
+  // Any process can dial with a wrong cookie under a node's name, so that does not show where the node is.
   const isAbsent = (name: NodeName): boolean =>
     unreachable.has(name) && unreachable.get(name) !== 'dials_with_bad_cookie';
   const isUnknown = (name: NodeName): boolean =>

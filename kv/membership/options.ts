@@ -6,21 +6,19 @@ import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 
 export interface ClusterOptions {
-  /**
-   * The number of nodes that the cluster is meant to have; default 3. More than half of them must be connected for
-   * anything to be decided.
-   */
+  /** The number of voters when the cluster is bootstrapped; default 3. A decision needs more than half of them. */
   readonly clusterSize?: number;
   /**
-   * The nodes that may found the cluster, the same list on all of them: `clusterSize` names or more, or exactly one.
-   * The list stays when the cluster grows; too few for a quorum found nothing, and say so.
-   * Default, for a name that ends in a number: the numbers from 1 to `clusterSize` with the same rest of the name.
-   * With `clusterSize: 1` and no `join` it is this node: each instance is a cluster then, with its own locks and jobs.
+   * The initial members: the nodes that may bootstrap the cluster. Use the same list on all nodes, with at least
+   * `clusterSize` names or exactly one, and keep it when the cluster grows.
+   *
+   * For a node named `n2@host`, the default is `n1@host` up to `clusterSize`. With `clusterSize: 1` and no `join`, the
+   * default is this node, so each instance forms its own cluster.
    */
   readonly founders?: readonly NodeName[];
   /**
-   * More nodes to look for; one of the cluster is enough. Without `founders`, a node founds nothing when all of these
-   * are called otherwise than itself, as `web1` that joins `n1`. Nodes that are looked up do not count for that.
+   * Further nodes to contact. One node of the cluster is enough. Without `founders`, a node whose name differs from all
+   * of these by more than its number never bootstraps, such as `web1` that joins `n1`.
    */
   readonly join?: readonly NodeName[];
   /**
@@ -42,12 +40,12 @@ export interface ClusterOptions {
 
 export interface CheckedClusterOptions {
   readonly clusterSize: number;
-  readonly founders: readonly NodeName[];
+  readonly initialMembers: readonly NodeName[];
   readonly join: readonly NodeName[];
   readonly dataDir: string | null | undefined;
-  readonly mayFound: boolean;
+  readonly mayBootstrap: boolean;
   readonly replaceAfterMs: number;
-  /** A cluster may run on nodes that this one has not been told of, or not yet: they dial their founders. */
+  /** A cluster may exist on nodes that this node does not know, so it waits for them to dial before it bootstraps. */
   readonly listensFirst?: boolean;
   readonly takesAnySize?: boolean;
 }
@@ -79,12 +77,13 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
     const expected = "an array of ASCII node names without ports, such as ['n1@127.0.0.1'] or ['n1@fd00::1']";
     throw invalidOption(option, option === 'join' ? `dns:HOST, srv:NAME or ${expected}` : expected, names);
   }
-  // a cluster of one that names nobody to join is this node alone, whatever number its name ends in
+  // A cluster of one without `join` is this node alone, whatever number its name ends in.
   const isAlone = clusterSize === 1 && join.length === 0;
   const isJoiner = options.founders === undefined && joinsOthers(nodeName, join);
   const founders =
-    options.founders ?? (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultFounders(nodeName, clusterSize));
-  // too few for `clusterSize` may be right: the cluster may have grown since they founded it
+    options.founders ??
+    (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultInitialMembers(nodeName, clusterSize));
+  // The list may be too short for `clusterSize`, because the cluster may have grown since its bootstrap.
   if (founders.length === 0 || new Set(founders).size !== founders.length)
     throw invalidOption('founders', 'a list of one or more different node names', founders);
   if (dataDir === null && bootstrap === undefined) {
@@ -94,13 +93,13 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   }
   return {
     clusterSize,
-    founders,
+    initialMembers: founders,
     join: join.filter((name) => name !== nodeName),
-    // the program may go to another folder later
+    // The application may change its working directory later.
     dataDir: typeof dataDir === 'string' ? resolve(dataDir) : dataDir,
-    mayFound: bootstrap !== 'join',
+    mayBootstrap: bootstrap !== 'join',
     replaceAfterMs,
-    // not on loopback: tests and first steps found many clusters, and there folders outlive their programs
+    // Not on loopback: tests bootstrap many clusters there, and a local data directory outlives its process.
     listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),
     takesAnySize: isJoiner && options.clusterSize === undefined,
   };
@@ -116,13 +115,13 @@ export function isDialable(name: unknown): boolean {
   return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
 }
 
-/** As `web1` that is to join `n1`: it is no founder, with `web2` or otherwise, and knows only of those. */
+/** Whether the node only joins nodes of another kind, as `web1` joins `n1`. It is not an initial member then. */
 function joinsOthers(nodeName: NodeName, join: readonly NodeName[]): boolean {
   const stemOf = (name: NodeName): string => name.replace(/\d*@.*/, '');
   return join.length > 0 && join.every((name) => stemOf(name) !== stemOf(nodeName));
 }
 
-function defaultFounders(nodeName: NodeName, clusterSize: number): readonly NodeName[] {
+function defaultInitialMembers(nodeName: NodeName, clusterSize: number): readonly NodeName[] {
   const [, base, , rest] = /^(.*?)(\d+)(@.*)$/.exec(nodeName) ?? [];
   if (base === undefined || rest === undefined) {
     if (clusterSize === 1) return [nodeName];

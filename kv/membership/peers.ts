@@ -21,7 +21,7 @@ export function peerNamed(state: State, name: NodeName): Peer {
 export function lastingNames({ hard, settings, join, requests }: State): Set<NodeName> {
   const members = [...(hard.config?.members ?? []), ...(hard.config?.prev?.members ?? [])];
   const joining = requests.flatMap(({ request }) => (request.kind === 'replaceMember' ? request.joining : []));
-  return new Set([hard.name, ...settings.founders, ...join, ...namesOf(members), ...joining]);
+  return new Set([hard.name, ...settings.initialMembers, ...join, ...namesOf(members), ...joining]);
 }
 
 export function onStatus(state: State, message: StatusMessage, context: Context): void {
@@ -73,7 +73,7 @@ export function refusalOf(state: State, peer: NodeStatus): Refusal | null {
 
 /** Initial members with different lists could bootstrap two clusters. Other nodes need to know only one of them. */
 function agreeOnBootstrap({ hard, settings }: State, peer: NodeStatus): boolean {
-  const own = settings.founders;
+  const own = settings.initialMembers;
   const common = own.filter((name) => peer.initialMembers.includes(name)).length;
   const [isInitial, isPeerInitial] = [own.includes(hard.name), peer.initialMembers.includes(peer.name)];
   if (isInitial && isPeerInitial) {

@@ -10,7 +10,10 @@ import type { CheckedClusterOptions } from './options.ts';
 import { isProposal, type Plan, type Proposal } from './planner.ts';
 import { namesOf, Roster } from './roster.ts';
 
-export interface Settings extends Pick<CheckedClusterOptions, 'clusterSize' | 'founders' | 'join' | 'mayFound'> {
+export interface Settings extends Pick<
+  CheckedClusterOptions,
+  'clusterSize' | 'initialMembers' | 'join' | 'mayBootstrap'
+> {
   readonly listensFirst?: boolean | undefined;
   readonly takesAnySize?: boolean | undefined;
   readonly replaceAfterMs: number;
@@ -47,7 +50,7 @@ export interface OpenRequest {
   untilMs: number;
   /** The epoch at the moment when all peers had answered; null before. */
   epoch: number | null;
-  /** For `leave`: the last progress of the handover. */
+  /** For `leave`, the last progress of the handover. For `force`, the epoch that it has adopted. */
   progress: string;
 }
 
@@ -134,8 +137,7 @@ export type Input =
   | { readonly kind: 'request'; readonly id: number; readonly request: ClusterRequest; readonly timeoutMs: number }
   | { readonly kind: 'withdraw'; readonly id: number }
   | { readonly kind: 'opened' }
-  /** `saved` is the hard state that was last saved. The effects of the step that changed it have been dropped. */
-  | { readonly kind: 'trouble'; readonly trouble: Trouble; readonly saved: HardState }
+  | { readonly kind: 'trouble'; readonly trouble: Trouble }
   | TransferEvent;
 
 export type TransferEvent =
@@ -159,6 +161,8 @@ export type Effect =
 export interface Context {
   /** Milliseconds on a monotonic clock. */
   readonly nowMs: number;
+  /** The hard state that was last saved. */
+  readonly saved: HardState;
   /** The buckets for which this node has keys. */
   readonly tables: readonly string[];
   readonly effects: Effect[];

@@ -111,7 +111,7 @@ function ofRoster(state: State, roster: Roster): Facts {
   };
 }
 
-/** The members that vote, and those that will after a state transfer that is under way. */
+/** The members that vote, and those that will after their running state transfer. */
 export function availableMembers({ plan }: State, roster: Roster): NodeStatus[] {
   const behind = blockedBy(plan) === 'catching_up' ? roster.nodesThatAre('behind') : [];
   return [...new Set([...roster.voters, ...behind])];

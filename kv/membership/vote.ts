@@ -54,7 +54,7 @@ export function driveVote(state: State, context: Context): void {
 /** Returns when the next round is due. */
 function noteIntent(state: State, nowMs: number): number {
   const proposal = readyProposal(state);
-  // An accepted value may be decided by anybody's next round, however much later. So it is finished now.
+  // An accepted value may be decided by the next round of any node, however much later. So it is finished now.
   const hasAccepted = state.hard.vote.accepted !== null && isInElectorate(state, state.hard.name);
   const key = `${epochOf(state)} ${proposal?.step.kind ?? 'accepted'}`;
   if (proposal === null && !hasAccepted) state.intent = null;
@@ -124,7 +124,7 @@ function isInElectorate(state: State, name: NodeName): boolean {
 }
 
 function quorumOf({ hard, settings }: State): number {
-  return quorumSize(hard.config?.size ?? settings.founders.length);
+  return quorumSize(hard.config?.size ?? settings.initialMembers.length);
 }
 
 function epochOf({ hard }: State): number {

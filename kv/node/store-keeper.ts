@@ -170,7 +170,7 @@ export class StoreKeeper {
   async #startAgain(): Promise<void> {
     const { options } = this.#tree;
     // Without a data directory the hard state was lost with the thread. Bootstrapping again would split the cluster.
-    const mayFound = options.mayFound && (options.dataDir !== null || this.#wasAlone);
+    const mayBootstrap = options.mayBootstrap && (options.dataDir !== null || this.#wasAlone);
     const node = this.#node;
     this.#isRestarting = true;
     let needsNewThread = false;
@@ -178,7 +178,7 @@ export class StoreKeeper {
       if (this.#root !== null && node.isAlive(this.#root)) return;
       if (needsNewThread) return node.killThread(node.systemThread);
       try {
-        return await this.#startRoot({ ...this.#tree, options: { ...options, mayFound } });
+        return await this.#startRoot({ ...this.#tree, options: { ...options, mayBootstrap } });
       } catch (error) {
         this.#reportFailure({ code: 'store_restart_failed', detail: (error as Error).message });
         // Node.js never retries a module that failed to load in a thread, for example for lack of file descriptors.

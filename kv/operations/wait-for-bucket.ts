@@ -28,7 +28,7 @@ const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
  * If no cluster service has started on this node yet, it resolves as soon as the bucket's processes run. So a
  * supervisor can start a bucket, wait for it, and then start `Cluster`.
  *
- * A rolling restart waits for `quorate.ready()` instead: another node may have got this one's seat, and still merge.
+ * A rolling restart waits for `quorate.ready()` instead: another node may still be in a state transfer.
  *
  * ```ts
  * await waitForBucket('Sessions', { timeoutMs: 10_000 });

@@ -1,5 +1,5 @@
 /**
- * Small requests can ask for hundreds of megabytes, and a node without a seat cannot know that it does. After a large
+ * Small requests can ask for hundreds of megabytes, and a non-voting node cannot know that it does. After a large
  * answer its further requests wait, in their order, until the thread has had a turn and its connection has room.
  */
 import { innerOf, Line, nameAtom, tuple2 } from '../../../runtime/internal.ts';

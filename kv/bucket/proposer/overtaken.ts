@@ -41,7 +41,7 @@ export class Overtaken {
   }
 
   /**
-   * With three seats another one's value is chosen when it is here, since who sent it has it too; with more a Prepare
+   * With three votes another one's value is chosen when it is here, since who sent it has it too; with more a Prepare
    * might overtake it on its way to the others.
    */
   #isDecided({ key, ballot }: Operation): boolean {

@@ -11,9 +11,9 @@ import { configOf } from './fixtures.ts';
 const NAMES = ['n1', 'n2', 'n3'];
 const SETTINGS: Settings = {
   clusterSize: 3,
-  founders: NAMES,
+  initialMembers: NAMES,
   join: [],
-  mayFound: true,
+  mayBootstrap: true,
   replaceAfterMs: Infinity,
   takeoverMs: 1000,
   buckets: [],
@@ -116,7 +116,9 @@ class Machines {
 
   #context(): Context {
     const random = (): number => this.#random.unit();
-    return { nowMs: this.#nowMs, tables: [], effects: [], random, newId: () => String(random()) };
+    // No save fails here, so the saved state is never read.
+    const saved = createHardState('', '', 'disk');
+    return { nowMs: this.#nowMs, saved, tables: [], effects: [], random, newId: () => String(random()) };
   }
 }
 
