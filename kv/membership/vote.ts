@@ -15,13 +15,14 @@ import { backOff, learn, ownProposal, rosterOf, type Context, type Round, type S
 const ROUND_MS = 1500;
 const ROUND_MS_MAX = 24_000;
 const RETRY_MS = 100;
-const RETRY_MS_MAX = 3000;
 /** How long a proposer has to finish a value that this node has accepted. */
 const ABANDONED_MS = 4000;
 
-export function onVoteRequest(state: State, from: NodeName, request: VoteRequest, { effects }: Context): void {
+export function onVoteRequest(state: State, from: NodeName, request: VoteRequest, { effects, nowMs }: Context): void {
   if (request.epoch !== epochOf(state) || !isInElectorate(state, state.hard.name)) return;
   const { epoch, ballot } = request;
+  // The sender gets time to finish. On slow disks, proposers would otherwise keep overtaking each other.
+  state.backoffs.vote.retryAtMs = Math.max(state.backoffs.vote.retryAtMs, nowMs + roundTimeoutMs(state));
   effects.push({ kind: 'send', to: from, message: { kind: 'voted', epoch, ballot, vote: castVote(state, request) } });
 }
 
@@ -41,7 +42,7 @@ export function driveVote(state: State, context: Context): void {
   } = state;
   const dueAtMs = noteIntent(state, nowMs);
   if (round !== null) {
-    if (nowMs >= round.startedAtMs + Math.min(ROUND_MS_MAX, ROUND_MS * 2 ** backoff.failures)) abandon(state, context);
+    if (nowMs >= round.startedAtMs + roundTimeoutMs(state)) abandon(state, context);
     return;
   }
   if (nowMs < Math.max(dueAtMs, backoff.retryAtMs) || electorateOf(state).length < quorumOf(state)) return;
@@ -111,8 +112,14 @@ function proposedConfig(state: State, context: Context): ClusterConfig | null {
 }
 
 function abandon(state: State, context: Context): void {
+  const tookMs = context.nowMs - (state.round?.startedAtMs ?? context.nowMs);
   state.round = null;
-  backOff(state.backoffs.vote, context, RETRY_MS, RETRY_MS_MAX);
+  // Another proposer needs about as long as this round took.
+  backOff(state.backoffs.vote, context, Math.max(RETRY_MS, tookMs), ROUND_MS_MAX);
+}
+
+function roundTimeoutMs({ backoffs }: State): number {
+  return Math.min(ROUND_MS_MAX, ROUND_MS * 2 ** backoffs.vote.failures);
 }
 
 function electorateOf(state: State): readonly NodeStatus[] {
