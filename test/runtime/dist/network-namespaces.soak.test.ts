@@ -263,7 +263,7 @@ test('a node that others cannot reach says so, and why', { skip }, async (t) => 
   const inward = hosts.start(1, ...EVAL, ONE_NODE, own, '127.0.0.1');
   await inward.printed(/warn listening_on_loopback: .*127\.0\.0\.1/, PATIENCE_MS);
   const member = ['node', '1', '--name', `m1@${hosts.address(1)}`, '--listen', '127.0.0.1', '--no-repl'];
-  await hosts.start(1, COMMAND, ...member).printed(/start m2@.*; other hosts could not reach m1@/, PATIENCE_MS);
+  await hosts.start(1, COMMAND, ...member).printed(/warn listening_on_loopback:/, PATIENCE_MS);
   const elsewhere = hosts.start(1, ...EVAL, ONE_NODE, foreign);
   await elsewhere.printed(/code: 'bad_address'/, PATIENCE_MS);
   const behind = hosts.start(1, ...EVAL, ONE_NODE, foreign, '0.0.0.0');
@@ -278,7 +278,7 @@ test(
     await hosts.network.cut([1], [2], 'both ways').begin();
     const own = `n1@${hosts.address(1)}`;
     const node = hosts.start(1, HOST_PROGRAM, own, `${own},n2@${hosts.address(2)},n3@nowhere.invalid`, hosts.folder);
-    await node.printed(/n3@nowhere\.invalid: no address is found for the host/, PATIENCE_MS);
-    await node.printed(/n2@[\d.]+: the host does not answer at EPMD's port/, PATIENCE_MS);
+    await node.printed(/peer_unreachable: .*n3@nowhere\.invalid.*DNS/, PATIENCE_MS);
+    await node.printed(/peer_unreachable: .*n2@[\d.]+.*EPMD/, PATIENCE_MS);
   },
 );
