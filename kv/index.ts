@@ -9,9 +9,7 @@
  * members does, or their disks; `pid:`, `node:`, `key:` and `until:` end a key when a majority observed the end, a
  * little later than it was; nothing across keys.
  *
- * A member that restarted has forgotten its values and takes them over from the others before it votes again; a node
- * that is stopped hands its seats to one that has none; `Cluster` resizes, replaces members, and says in words what is
- * waited for.
+ * Voters keep the keys on disk, and `Cluster` adds, removes and replaces them. See docs/guarantees.md.
  */
 export type { ChangeFunction } from './operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
@@ -22,13 +20,13 @@ export type { CallingClient, RedisClient, SendingClient } from './bucket/redis/c
 export { CASPaxos } from './keys/cas-paxos.ts';
 export type { QueryFunction } from './keys/cas-paxos.ts';
 export { Cluster } from './node/cluster.ts';
-export type { ClusterEvents, RequestOptions } from './node/cluster.ts';
-export type { BucketStatus, ClusterStatus, ConfigStatus, MemberStatus } from './cluster/status.ts';
-export type { ClusterOptions } from './cluster/options.ts';
-export { removeRecord } from './cluster/record/record-file.ts';
-export { createMemoryStorage } from './cluster/record/record-storage.ts';
-export type { RecordStorage } from './cluster/record/record-storage.ts';
-export { defaultDataDir } from './cluster/record/data-directory.ts';
+export type { ClusterEvents } from './node/cluster.ts';
+export type { BucketStatus, ClusterStatus, ConfigStatus, MemberStatus } from './membership/status.ts';
+export type { ClusterOptions } from './membership/options.ts';
+export type { RequestOptions } from './membership/ask.ts';
+export type { Condition } from './membership/log-messages.ts';
+export { resetDataDirectories } from './storage/data-directory.ts';
+export { defaultDataDir } from './storage/default-directory.ts';
 export type { ReplicaStatus, StatusResult } from './keys/instance-status.ts';
 export { StateError, StoreError } from './errors.ts';
 export type { OutcomeOfFailure, StoreErrorCode } from './errors.ts';
@@ -100,6 +98,6 @@ export type { Quorate } from './node/quorate.ts';
 export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
 export type { LogFields, Logger, LogLevel, LogMethods } from '../runtime/index.ts';
 export type { Discovery } from './node/discovery.ts';
-export type { BucketStorage } from './bucket/context.ts';
+export type { StorageKind } from './storage/hard-state.ts';
 export type { NodeName } from './paxos/messages.ts';
 export type { Ready } from './node/ready.ts';

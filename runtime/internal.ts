@@ -5,7 +5,7 @@
  */
 
 // Environment, errors, logging and general utilities
-export { subscribe } from './channels.ts';
+export { logChannel, subscribe, subscribeToLog } from './channels.ts';
 export { describeCopies } from './copies.ts';
 export { afterTurn, refuseNextTurn, repeat, sleep } from './env.ts';
 export {
@@ -20,7 +20,7 @@ export {
   type PlainError,
 } from './errors.ts';
 export { Fifo, Line } from './fifo.ts';
-export { assertNoDeadLink, isFull, isOverQuota, makeFolder, openFolder, syncFolder, type Patch } from './files.ts';
+export { isOverQuota, makeFolder, openFolder, syncFolder } from './files.ts';
 export { io } from './io/io.ts';
 export { importHttp } from './imports.ts';
 export { invalidArgument, invalidType } from './invalid-argument.ts';
@@ -75,7 +75,6 @@ export {
 export { listenAfterFormer } from './dist/address-reuse.ts';
 export { isHeldUp } from './dist/epmd-client.ts';
 export { hostOf, parseNodeName } from './dist/node-name.ts';
-export { checkIntervalMs } from './dist/peer.ts';
 
 // Process internals, for behaviors and store servers
 export {
@@ -122,6 +121,5 @@ export {
 } from './node/default.ts';
 export { assertFreeHandles, asSystemLimit } from './node/file-descriptors.ts';
 export { LogLimit } from './node/log-limit.ts';
-export { silenceMsOf } from './node/networking.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';

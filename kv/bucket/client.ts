@@ -4,16 +4,17 @@
  * been applied are then `unknown`, and the others `ended`. The proposer enforces deadlines. If its thread is
  * unresponsive, the client times the operation out after a grace period.
  */
-import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
-import { acceptorName, learnerName, proposerName, standInName } from '../cluster/messages/view.ts';
+import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
+import { acceptorName, learnerName, proposerName, standInName } from '../server/bucket-names.ts';
+import { markInternal } from '../server/processes.ts';
 import {
   ABSENT,
   cancelTerm,
   ENDED,
-  LOST,
   isOutcomesTerm,
+  LOST,
   pushRun,
   readOutcomes,
   runTerm,
@@ -21,7 +22,6 @@ import {
   type Settle,
   type Settled,
 } from './requests.ts';
-import { markInternal } from '../server/processes.ts';
 
 /** How much longer than its deadline an operation waits for the thread of the proposer. */
 const GRACE_MS = 1000;

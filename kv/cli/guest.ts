@@ -1,12 +1,12 @@
 /**
- * Commands that use locks: their node becomes a guest of the cluster, which talks to all members as any client does and
- * never gets a seat. So what it holds does not hang on the one node that let it in.
+ * A command that uses locks joins the cluster as a guest: a non-voting node that never becomes a voter. It talks to
+ * all members, so its locks do not depend on the node that it contacted first.
  */
 import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
 import { runProcess, sleep } from '../../runtime/internal.ts';
-import type { ClusterStatus } from '../cluster/status.ts';
+import type { ClusterStatus } from '../membership/status.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkLockTimes, type LockTimes } from '../locks/times.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
@@ -47,10 +47,18 @@ export async function startGuest(
   const { node } = asking;
   try {
     const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
-    const { clusterSize, members } = await waitForFounding(asking, quorumMs);
-    const options = { clusterSize, founders: [], join: members, dataDir: null, mayFound: false };
+    const { clusterSize, members } = await waitForBootstrap(asking, quorumMs);
+    const options = {
+      clusterSize,
+      initialMembers: [],
+      join: members,
+      dataDir: null,
+      mayBootstrap: false,
+      replaceAfterMs: Infinity,
+      takesAnySize: true,
+    };
     const buckets = await bucketsOf(asking);
-    const root = await startClusterRoot(node, { options, buckets, locks: times });
+    const root = await startClusterRoot(node, { options, storage: 'memory', buckets, locks: times });
     if (buckets.some(({ bucket }) => bucket === LOCK_BUCKET)) await waitForLocks(node, quorumMs);
     return {
       node,
@@ -67,7 +75,7 @@ export async function startGuest(
 }
 
 /** As at a first deploy, when the command is started beside the nodes. */
-async function waitForFounding(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
+async function waitForBootstrap(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
   for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, LOOK_MS)) {
     const status = await statusAt(asking);
     if (status.members.length > 0) return status;

@@ -1,22 +1,22 @@
 /**
- * What an orchestrator asks a node. Being alive is never about the quorum: whoever restarts all nodes because a quorum
- * is missing empties the store.
+ * The answers to an orchestrator's probes. Liveness never depends on the quorum: restarting nodes does not bring a
+ * quorum back, and it would empty a memory cluster.
  */
 import type { LocalNode } from '../../runtime/index.ts';
-import type { Merging } from '../cluster/merging.ts';
-import { proposerName } from '../cluster/messages/view.ts';
-import type { BucketStatus, ClusterStatus, MemberStatus } from '../cluster/status.ts';
+import { membersIn, type ClusterStatus } from '../membership/status.ts';
+import { proposerName } from '../server/bucket-names.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
 
 export interface Health {
-  /** The node's part of the store runs or starts, and its thread has not stood still for 30 s. Else restart it. */
+  /** False if the store has exited, or its thread has been unresponsive for 30 s. The node should be restarted then. */
   readonly live: boolean;
-  /** It was ready once since it started. */
+  /** The node has been ready at least once. */
   readonly started: boolean;
   /**
-   * A quorum answers, and this node votes if it has a seat: requests can be sent here. For the first time only when no
-   * other merges either, so that the next node can be deployed. It stays so for three seconds while seats change.
+   * Requests can be sent to this node: a quorum answers, and the node is not catching up. It first becomes true only
+   * when no vote is changing hands, so that the next node can be deployed. It stays true for the first three seconds
+   * of a state transfer.
    */
   readonly ready: boolean;
   /** What the node is waiting for, as `{ code, message, ...fields }`. It is empty when all is well. */
@@ -30,61 +30,22 @@ export const STARTING: Health = {
   waits: [healthReason({ code: 'node_starting' })],
 };
 
-/** Has it no seat, while one is free or about to be? The next node is not to be deployed before it has taken that. */
-function awaitsSeat({ node, clients, configuration, takesSeat }: ClusterStatus): boolean {
-  if (takesSeat === true) return true;
-  return clients.includes(node) && configuration?.members.some(({ state }) => state === 'missing') === true;
-}
-
-/** Of the cluster and of its buckets. */
-export function mergingNodes({ configuration, buckets }: ClusterStatus): readonly Omit<Merging, 'merged'>[] {
-  const members = configuration?.members.filter(({ state }) => state === 'merging') ?? [];
-  return [...members, ...buckets.flatMap(({ merging }) => merging)];
-}
-
-/**
- * May the next node go? Not while any merges, be it another one. Who cannot write counts as down: a probe has no
- * timeout, and one full disk must not keep the requests from every node that starts.
- */
-export function isSettled(status: ClusterStatus): boolean {
-  return !awaitsSeat(status) && mergingNodes(status).every(({ unwritable }) => unwritable === true);
-}
-
-type Votes = (member: MemberStatus, merging: readonly Merging[]) => boolean;
-
-const votesNow: Votes = ({ state }) => state === 'active';
-
-const votesSoon: Votes = ({ name, state }, merging) =>
-  state === 'active' || (state === 'merging' && !merging.some((one) => one.name === name && one.unwritable === true));
-
-/** Does this node do all that it is there for in these buckets, and is there enough of the others? */
-function isServing(status: ClusterStatus, specs: readonly BucketSpec[], votes: Votes): boolean {
-  const { node, hasQuorum, configuration } = status;
-  const buckets = status.buckets.filter(({ bucket }) => specs.some((spec) => spec.bucket === bucket));
-  if (!hasQuorum || configuration === null || buckets.length < specs.length) return false;
-  const isOwn = ({ name }: MemberStatus | Merging): boolean => name === node;
-  const serves = ({ members, quorum, merging }: BucketStatus): boolean => {
-    const voters = members.filter((member) => votes(member, merging));
-    return voters.length >= quorum && (voters.some(isOwn) || ![...members, ...merging].some(isOwn));
-  };
-  return configuration.members.filter(isOwn).every((own) => votes(own, [])) && buckets.every(serves);
-}
-
-/**
- * After each change of seats, as when one member restarts, all are `merging` until they have heard of it. Requests just
- * wait for that, and a balancer must not lose all nodes at once. No status tells this from members that are stuck.
- */
+/** A vote changes hands within this time. Requests wait for it, so the nodes stay in the load balancer. */
 const PASSING_MS = 3000;
 
-/** Until when a node counts as serving with this status, when that was `formerMs` before. Infinity: it does serve. */
+/** Until when a node counts as serving, given the previous result. Infinity means that it is serving now. */
 export function servingUntil(
   status: ClusterStatus,
   specs: readonly BucketSpec[],
   formerMs: number,
   nowMs: number,
 ): number {
-  if (isServing(status, specs, votesNow)) return Infinity;
-  return isServing(status, specs, votesSoon) ? Math.min(formerMs, nowMs + PASSING_MS) : -Infinity;
+  const { node, hasQuorum, configuration, buckets } = status;
+  if (!hasQuorum) return -Infinity;
+  const isServed = ({ bucket }: BucketSpec): boolean => buckets.some((one) => one.bucket === bucket && one.hasQuorum);
+  const catchingUp = membersIn(configuration, 'catching_up');
+  if (specs.every(isServed) && !catchingUp.includes(node)) return Infinity;
+  return catchingUp.length > 0 ? Math.min(formerMs, nowMs + PASSING_MS) : -Infinity;
 }
 
 /** Reports those of the node's own buckets that are restarting. */

@@ -1,25 +1,24 @@
-/** Waiting until a node does all that it is there for: what a rolling restart waits for before the next node. */
+/** Waits until a node is fully in service. A rolling restart waits for this before it stops the next node. */
 import { hasCode, type Self } from '../../runtime/index.ts';
-import { nodeStoreError } from './error-messages.ts';
 import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
-import { Cluster } from './cluster.ts';
-import { isSettled, mergingNodes } from './health.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
+import { Cluster } from './cluster.ts';
+import { nodeStoreError } from './error-messages.ts';
 
-/** A bucket that has answered before gets so long: else it would be blamed for what the time was spent on. */
+/** The least timeout for a bucket that has answered before. Otherwise the error would name it instead of the cause. */
 const PROBE_MS = 250;
 const PASSING = ['timeout', 'no_cluster', 'stopped'];
 
 export interface Ready {
-  /** `member`: it votes. `client`: all seats are taken, or kept for others; it works all the same. */
-  readonly role: 'member' | 'client';
+  /** A non-voting node serves requests like any other node. */
+  readonly role: 'voter' | 'non-voter';
 }
 
 /** Called in a process of the node; `buckets` are those that it runs. Rejects as `waitForBucket`. */
 export async function whenReady(self: Self, buckets: readonly string[], options: WaitOptions): Promise<Ready> {
-  // without `implicitSelf` the first node of the program would be asked
+  // Without `implicitSelf`, the application's first node would be asked instead of this one.
   if (findScheduler() !== innerOf(self).scheduler) return runAs(self, () => whenReady(self, buckets, options));
   const read = readWaitOptions(DEFAULT_BUCKET, options);
   if (!read.ok) throw nodeStoreError('invalid_ready_option', 'not-applied', { path: read.path, why: read.message });
@@ -31,7 +30,7 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
       const timeoutMs = Math.max(leastMs, deadline - env.now());
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
-    // its thread may stand still for longer than a call waits, or be replaced
+    // The system thread may be replaced, or be blocked for longer than a call waits.
     const status = await Cluster.status().catch((error: unknown) => {
       if (!PASSING.some((code) => hasCode(error, code)) || env.now() >= deadline) throw error;
     });
@@ -39,11 +38,9 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
       await pause(env, RETRY_MS, signal);
       continue;
     }
-    const merging = mergingNodes(status).map(({ name }) => name);
-    if (isSettled(status) && !merging.includes(status.node))
-      return { role: status.members.includes(status.node) ? 'member' : 'client' };
+    if (status.isSettled) return { role: status.members.includes(status.node) ? 'voter' : 'non-voter' };
     if (env.now() >= deadline) {
-      const why = status.waits.join('; ') || `${merging.join(', ')} merges`;
+      const why = status.waits.join(' ') || 'It is waiting to replace a missing member.';
       throw nodeStoreError('ready_timeout', 'not-applied', { node: status.node, why });
     }
     await pause(env, RETRY_MS, signal);

@@ -50,21 +50,11 @@ const ANSWERS: readonly string[] = ['promise', 'accepted', 'nack'];
 export function startAcceptors(count: number): Acceptor[] {
   if (!Number.isInteger(count) || count < 1)
     throw refused(`cannot start ${count} acceptors: give a whole number from 1`);
-  const M = Array.from({ length: count }, (_, i) => ({ name: `acceptor${i + 1}`, id: `${i + 1}`, boot: 1 }));
-  const r = count - quorumSize(count) + 1;
-  const config: Config = {
-    cluster: 'roles',
-    epoch: 1,
-    seats: count,
-    members: M,
-    mergeSize: r,
-    uniform: true,
-    mergeAll: false,
-    prev: null,
-  };
-  return M.map((me) => {
+  const members = Array.from({ length: count }, (_, i) => ({ name: `acceptor${i + 1}`, id: `${i + 1}` }));
+  const config: Config = { cluster: 'roles', epoch: 1, size: count, members, syncEpoch: 1, resetEpoch: 0, prev: null };
+  return members.map((me) => {
     const acceptor = createAcceptor(me, false);
-    adopt(acceptor, config);
+    adopt(acceptor, config, 1);
     return acceptor;
   });
 }
@@ -219,7 +209,7 @@ function ask(acceptor: Acceptor, request: RegisterRequest): unknown {
 
 /** How many acceptors were started together. */
 export function seatsOf([first]: readonly Acceptor[]): number {
-  return first?.config?.seats ?? Infinity;
+  return first?.config?.size ?? Infinity;
 }
 
 function notEnough(replies: readonly (Promised | Accepted | Nack)[]): NotEnough {

@@ -9,7 +9,7 @@ export type Shape = (value: unknown) => boolean;
 
 export const isText: Shape = (value) => typeof value === 'string';
 export const isFlag: Shape = (value) => typeof value === 'boolean';
-export const isCount: Shape = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
+export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 export const isWait: Shape = (value) => typeof value === 'number' && value >= 0;
 export { isName, isPid };
 
@@ -25,14 +25,13 @@ export function exactly(fields: Readonly<Record<string, Shape>>): Shape {
 }
 
 /** One of these kinds, each with its other fields. */
-export function union(kinds: Readonly<Record<string, Readonly<Record<string, Shape>>>>): Shape {
+export function union(
+  kinds: Readonly<Record<string, Readonly<Record<string, Shape>>>>,
+  shapeOf: typeof object = object,
+): Shape {
   const shapes = new Map<unknown, Shape>();
-  for (const [kind, fields] of Object.entries(kinds)) shapes.set(kind, object(fields));
+  for (const [kind, fields] of Object.entries(kinds)) shapes.set(kind, shapeOf({ ...fields, kind: isText }));
   return (value) => isObject(value) && shapes.get(value['kind'])?.(value) === true;
-}
-
-export function mapOf(isKey: Shape, is: Shape): Shape {
-  return (value) => isObject(value) && Object.entries(value).every(([key, one]) => isKey(key) && is(one));
 }
 
 export function listOf(is: Shape, lengthMax: number = Infinity): Shape {

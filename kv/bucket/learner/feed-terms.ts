@@ -20,13 +20,13 @@ import {
   readText,
   writeCell,
   writeText,
-} from '../fields.ts';
+} from '../../storage/fields.ts';
 import type { Selects } from '../selector.ts';
-import { assertHeld } from '../storable.ts';
+import { assertHeld } from '../../storage/storable.ts';
 
 const LEARNED: Atom = nameAtom('$learned');
 const TAKEN: Atom = nameAtom('$taken');
-const REASONS: readonly GapReason[] = ['restarted', 'merged', 'overflow', 'missed', 'forgotten'];
+const REASONS: readonly GapReason[] = ['restarted', 'overflow', 'missed', 'forgotten'];
 const CELL = 0;
 const FORGOTTEN = 1;
 const GAP = 2;

@@ -2,7 +2,7 @@
  * What must hold of locks after every event, by what their holders believe and by what the members' tables say: one
  * holder, tokens that grow, and the order of the queue.
  */
-import type { KeyTable } from '../../../kv/bucket/memory/key-table.ts';
+import type { KeyTable } from '../../../kv/storage/keys/key-table.ts';
 import { compareBallots, describeBallot, isLower, sameBallot, tokenOf } from '../../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, KeyedEntry, Ticket } from '../../../kv/paxos/messages.ts';
 import { ticketsOf } from '../../../kv/paxos/tickets.ts';
@@ -66,9 +66,9 @@ export class LockChecks {
   look(): void {
     for (const holders of this.#holders.values()) this.#exclusion(holders);
     for (const site of this.#world.sites) {
-      const acceptor = this.#world.bucketOf(site, this.#world.bucket)?.table.core ?? null;
-      if (acceptor === null) continue;
-      for (const [key, { cell, chosen }] of this.#entriesOf(acceptor.keys as KeyTable)) {
+      const acceptor = this.#world.tableOf(site, this.#world.bucket);
+      if (acceptor?.active !== true) continue;
+      for (const [key, { cell, chosen }] of this.#entriesOf(acceptor.keys)) {
         if (cell === null || this.#seen.has(cell)) continue;
         if (chosen) this.#seen.add(cell);
         this.#queue(key, ticketsOf(cell), chosen);

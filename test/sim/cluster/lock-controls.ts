@@ -38,7 +38,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'base-of-one',
     '10.5: a holder goes on only while a quorum hears its node',
     'kv/locks/pulse',
-    'times[quorumSize(config.seats) - 1]',
+    'times[quorumSize(config.size) - 1]',
     'times[0]',
   ),
   {
@@ -80,13 +80,16 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'stopMs * (1 - CLOCK_ERROR ** 2)',
     '0',
   ),
-  control(
-    'true-clocks',
-    '10.9: the next one waits for the slowest clock that a holder may have',
-    'kv/locks/times',
-    'const CLOCK_ERROR = 0.01;',
-    'const CLOCK_ERROR = 0;',
-  ),
+  {
+    ...control(
+      'true-clocks',
+      '10.9: the next one waits for the slowest clock that a holder may have',
+      'kv/locks/times',
+      'const CLOCK_ERROR = 0.01;',
+      'const CLOCK_ERROR = 0;',
+    ),
+    seedsMax: 60,
+  },
   {
     ...control(
       'guards-forgotten',
@@ -99,13 +102,13 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
   },
   {
     ...control(
-      'anew-at-once',
+      'restarts-at-once',
       '10.11: members that have forgotten all tickets wait until their holders have stopped',
-      'kv/cluster/bucket-plan',
-      '? locks.takeoverMs : 0',
-      '? 0 : 0',
+      'kv/membership/planner',
+      'delayMs: takeoverMs',
+      'delayMs: 0',
     ),
-    scenario: 'cluster/lock-amnesia',
+    scenario: 'cluster/memory-reset',
   },
   {
     ...control(
@@ -116,7 +119,6 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
       'isLate(ticket)',
     ),
     scenario: 'cluster/lock-crowds',
-    seedFrom: 105,
     seedsMax: 60,
   },
 ];

@@ -1,0 +1,361 @@
+/**
+ * The cluster service of a node. It owns the node's replica, feeds the membership state machine (core.ts) and carries
+ * out its effects. While the hard state is being saved, messages wait.
+ */
+import { isDown, isPid, type Atom, type Down, type Env, type Pid, type Ref } from '../../runtime/index.ts';
+import {
+  equalTerms,
+  innerOf,
+  logChannel,
+  LogLimit,
+  logLine,
+  messageOf,
+  nameAtom,
+  onAbort,
+  plainText,
+  tuple2,
+} from '../../runtime/internal.ts';
+import {
+  GenServer,
+  Next,
+  type CallResult,
+  type CastResult,
+  type From,
+  type InitResult,
+  type RequestOf,
+} from '../../supervisors/index.ts';
+import type { StateError } from '../errors.ts';
+import type { NodeName } from '../paxos/messages.ts';
+import { CLUSTER, tellTrouble } from '../server/cast.ts';
+import { randomId } from '../server/random-id.ts';
+import type { Shape } from '../server/shape.ts';
+import { tellStep } from '../server/start-steps.ts';
+import { StoreServer } from '../server/store-server.ts';
+import { defaultDataDir } from '../storage/default-directory.ts';
+import type { StorageKind } from '../storage/hard-state.ts';
+import { Replica } from '../storage/replica.ts';
+import type { Storage } from '../storage/storage.ts';
+import { isClusterCall, isClusterCast, type BucketUp, type ClusterCall, type ClusterCast } from './calls.ts';
+import { createState, step, tickAfterMs } from './core.ts';
+import { refusal } from './error-messages.ts';
+import { CLUSTER_LOG, type ClusterLogEvent } from './log-messages.ts';
+import { peerTerm, readPeerTerm } from './messages.ts';
+import type { CheckedClusterOptions } from './options.ts';
+import { lastingNames } from './peers.ts';
+import { canSave, type Context, type Effect, type Input, type State } from './state.ts';
+import { StatusLog } from './status-log.ts';
+import { statusOf } from './status.ts';
+import { Subscribers } from './subscribers.ts';
+import { startTransfer, type RunningTransfer } from './transfer-client.ts';
+import { TransferServer } from './transfer-server.ts';
+import { viewsOf } from './view.ts';
+
+const TICK: Atom = nameAtom('$tick');
+const WAKE: Atom = nameAtom('$wake');
+const LINE_CHARACTERS_MAX = 20_000;
+const REQUESTS_MAX = 1000;
+
+const isAnyDown = isDown();
+
+export interface ClusterArgs {
+  readonly options: CheckedClusterOptions;
+  readonly storage: StorageKind;
+  /** How long a lock holder may continue after its last heartbeat. */
+  readonly takeoverMs: number;
+  /** The buckets that are started together with the service. */
+  readonly buckets: readonly string[];
+}
+
+interface Asker {
+  readonly from: From;
+  readonly token: string | undefined;
+  readonly monitor: Ref;
+}
+
+export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, ClusterArgs> {
+  static readonly module: string = import.meta.url;
+  protected override readonly asks: Shape = isClusterCall;
+  protected override readonly tells: Shape = isClusterCast;
+  #env!: Env;
+  #replica!: Replica;
+  #state!: State;
+  #subscribers!: Subscribers;
+  #transferServer!: TransferServer;
+  #statusLog!: StatusLog;
+  #logLimit!: LogLimit;
+  /** Results of work in the background. */
+  readonly #inbox: Input[] = [];
+  /** The cluster services of the peers, by node. */
+  readonly #peers: Map<NodeName, Pid> = new Map();
+  /** The supervisors of the buckets on this node. */
+  readonly #supervisors: Map<string, Pid> = new Map();
+  readonly #askers: Map<number, Asker> = new Map();
+  #requestsOpened = 0;
+  #transfer: RunningTransfer | null = null;
+  #timer: { readonly ref: Ref; readonly afterMs: number } | null = null;
+  /** The names that the runtime has reserved; null while it must be asked again. */
+  #reserved: string | null = null;
+  /** Increases whenever the tables may have changed their role. */
+  #revision = 0;
+  #adopted: readonly unknown[] = [];
+
+  protected override async begin({ options, storage, takeoverMs, buckets }: ClusterArgs): Promise<InitResult<null>> {
+    const { self } = this;
+    const { scheduler } = innerOf(self);
+    const env = (this.#env = scheduler.env);
+    const dataDir = options.dataDir === undefined ? defaultDataDir(self.node) : options.dataDir;
+    const onProgress = (): void => tellStep(scheduler, `the data directory ${dataDir}`);
+    onProgress();
+    const replica = (this.#replica = await Replica.open(scheduler, { name: self.node, dataDir, storage, env }));
+    const close = (): void => {
+      this.#transfer?.cancel();
+      replica.close();
+    };
+    if (self.signal.aborted) close();
+    else onAbort(self.signal, close);
+    this.#subscribers = new Subscribers(self);
+    this.#transferServer = new TransferServer(self, replica);
+    this.#logLimit = new LogLimit(() => env.now());
+    const failure = await replica.openTables(this.#onDiskError, onProgress).then(
+      () => null,
+      (error: StateError) => error,
+    );
+    // Without other members there is nothing to serve from, and nothing to copy from.
+    if (failure !== null && (replica.saved.config?.members.length ?? 1) === 1) throw failure;
+    this.#statusLog = new StatusLog(env.now());
+    this.#state = createState({ ...options, takeoverMs, buckets }, replica.saved, env.systemTime(), this.#context());
+    if (failure !== null) await this.#step(this.#trouble(failure));
+    await this.#tick();
+    return Next.ok(null);
+  }
+
+  protected override async onCall(
+    call: RequestOf<ClusterCall>,
+    from: From,
+  ): Promise<CallResult<null, ClusterCall['reply']>> {
+    if (call.kind === 'transfer')
+      return Next.reply(this.#transferServer.answer(from[0], call.expected, call.query), null);
+    if (call.kind === 'request') {
+      if (this.#askers.size >= REQUESTS_MAX && from[0].node !== this.self.node)
+        return Next.reply(refusal('too_many_requests', { limit: REQUESTS_MAX }), null);
+      const id = ++this.#requestsOpened;
+      this.#askers.set(id, { from, token: call.token, monitor: this.self.monitor(from[0]) });
+      await this.#step({ kind: 'request', id, request: call.request, timeoutMs: call.timeoutMs });
+      return Next.noreply(null);
+    }
+    const status = statusOf(this.#state);
+    if (call.kind === 'watchCluster') this.#subscribers.add(call.pid, null, status);
+    return Next.reply(status, null);
+  }
+
+  protected override async onCast(message: ClusterCast): Promise<CastResult<null>> {
+    if (message.kind === 'bucketUp') await this.#onBucketUp(message);
+    else if (message.kind === 'withdraw') await this.#withdraw(({ token }) => token === message.token);
+    else if (message.kind === 'discovered') await this.#step(message);
+    else if (message.kind === 'watchBucket') {
+      this.#subscribers.add(message.pid, message.bucket);
+      this.#publish();
+    } else if (message.kind === 'said' || this.#logLimit.admits(message.text))
+      this.#log({ code: message.code, detail: plainText(message.text, LINE_CHARACTERS_MAX) });
+    return Next.noreply(null);
+  }
+
+  override async handleInfo(message: unknown): Promise<CastResult<null>> {
+    if (message === TICK) await this.#tick();
+    else if (message === WAKE) for (const input of this.#inbox.splice(0)) await this.#step(input);
+    else if (isAnyDown(message)) await this.#onDown(message);
+    else await this.#onPeerTerm(message);
+    return Next.noreply(null);
+  }
+
+  async #tick(): Promise<void> {
+    this.#timer = null;
+    await this.#reserveNames();
+    await this.#step({ kind: 'tick' });
+  }
+
+  /** Only quorate nodes may use the names of the cluster. The runtime answers with the reasons of failed dials. */
+  async #reserveNames(): Promise<void> {
+    const { peers, unreachable } = this.#state;
+    const names = [...lastingNames(this.#state)];
+    const isUnsettled = unreachable.size > 0 || names.some((name) => peers.get(name)?.status === null);
+    if (names.join() === this.#reserved && !isUnsettled) return;
+    this.#reserved = isUnsettled ? null : names.join();
+    const reasons = new Map(await innerOf(this.self).scheduler.outside.reserveNames(names.map(nameAtom)));
+    if (!equalTerms([...reasons], [...unreachable])) await this.#step({ kind: 'unreachable', reasons });
+  }
+
+  async #onPeerTerm(term: unknown): Promise<void> {
+    let read: ReturnType<typeof readPeerTerm>;
+    try {
+      read = readPeerTerm(term);
+    } catch (error) {
+      return tellTrouble(innerOf(this.self).scheduler, 'cluster_error', messageOf(error));
+    }
+    if (read === null || read.from.node === this.self.node) return;
+    const { from, message } = read;
+    if (this.#peers.get(from.node)?.equals(from) !== true) {
+      this.#peers.set(from.node, from);
+      this.self.monitor(from);
+    }
+    await this.#step({ kind: 'message', from: from.node, message });
+  }
+
+  async #onBucketUp({ bucket, supervisor, ephemeral }: BucketUp): Promise<void> {
+    if (this.#supervisors.get(bucket)?.equals(supervisor) === true) return;
+    this.#supervisors.set(bucket, supervisor);
+    this.self.monitor(supervisor);
+    await this.#step({ kind: 'bucketUp', bucket, isEphemeral: ephemeral });
+  }
+
+  async #onDown({ object: pid, ref }: Down): Promise<void> {
+    if (!isPid(pid)) return;
+    this.#subscribers.onDown(pid);
+    this.#transferServer.onDown(pid);
+    await this.#withdraw(({ monitor }) => monitor.equals(ref));
+    for (const [bucket, supervisor] of this.#supervisors) {
+      if (supervisor.equals(pid) && this.#supervisors.delete(bucket)) await this.#step({ kind: 'bucketDown', bucket });
+    }
+    if (this.#peers.get(pid.node)?.equals(pid) !== true) return;
+    this.#peers.delete(pid.node);
+    this.#reserved = null;
+    await this.#step({ kind: 'down', name: pid.node });
+  }
+
+  async #withdraw(matches: (asker: Asker) => boolean): Promise<void> {
+    for (const [id, asker] of this.#askers) {
+      if (matches(asker) && this.#takeAsker(id)) await this.#step({ kind: 'withdraw', id });
+    }
+  }
+
+  #takeAsker(id: number): Asker | undefined {
+    const asker = this.#askers.get(id);
+    if (asker !== undefined) this.self.demonitor(asker.monitor);
+    this.#askers.delete(id);
+    return asker;
+  }
+
+  /** Follows the contract in core.ts. */
+  async #step(first: Input): Promise<void> {
+    const state = this.#state;
+    for (let input: Input | null = first; input !== null;) {
+      const { hard } = state;
+      const context = this.#context();
+      if (input.kind === 'trouble') this.#replica.closeTables();
+      step(state, input, context);
+      input = state.hard === hard ? null : { kind: 'tick' };
+      try {
+        if (canSave(state) && state.hard !== this.#replica.saved) await this.#replica.save(state.hard);
+      } catch (error) {
+        input = this.#trouble(error as StateError);
+        context.effects.splice(0, Infinity, ...context.effects.filter(({ kind }) => kind === 'answer'));
+      }
+      if (input?.kind !== 'trouble') this.#adopt();
+      for (const effect of context.effects) this.#carryOut(effect);
+    }
+    this.#publish();
+    this.#armTick();
+  }
+
+  #context(): Context {
+    const env = this.#env;
+    const tables = [...(this.#replica.storage?.tables.values() ?? [])].filter(({ acceptor }) => acceptor.keys.size > 0);
+    return {
+      nowMs: env.now(),
+      saved: this.#replica.saved,
+      tables: tables.map(({ info }) => info.bucket),
+      effects: [],
+      random: () => env.random(),
+      newId: () => randomId(env),
+    };
+  }
+
+  /** Moves the tables to the configuration that has been saved. */
+  #adopt(): void {
+    const { config, syncedEpoch, copyOf } = this.#replica.saved;
+    if (copyOf !== null || this.#state.hard.copyOf !== null) this.#replica.closeTables();
+    const { storage } = this.#replica;
+    const adopted = [storage, config, syncedEpoch];
+    if (adopted.every((part, i) => part === this.#adopted[i])) return;
+    if (config !== null) storage?.adopt(config, syncedEpoch);
+    this.#adopted = adopted;
+    this.#revision += 1;
+  }
+
+  #carryOut(effect: Effect): void {
+    const { self } = this;
+    switch (effect.kind) {
+      case 'send':
+        return self.send(tuple2(CLUSTER, nameAtom(effect.to)), peerTerm(self.pid, effect.message));
+      case 'answer': {
+        const asker = this.#takeAsker(effect.id);
+        return asker && GenServer.reply(asker.from, effect.answer, { self });
+      }
+      case 'openTables':
+        return void this.#openTables();
+      case 'removeOldTables':
+        return this.#replica.removeOldTables();
+      case 'startTransfer':
+        this.#transfer = startTransfer(self, {
+          ...effect,
+          storage: this.#replica.storage as Storage,
+          report: this.#post,
+        });
+        return;
+      case 'finishTransfer':
+        return this.#transfer?.seal(effect.config);
+      case 'cancelTransfer':
+        return this.#transfer?.cancel();
+      case 'log':
+        return this.#log(effect.event);
+    }
+  }
+
+  /** Saving first shows cheaply whether the disk works, before all tables are read. */
+  async #openTables(): Promise<void> {
+    const replica = this.#replica;
+    replica.closeTables();
+    try {
+      if (!canSave(this.#state)) await replica.save(this.#state.hard);
+      if (!this.self.signal.aborted && (await replica.openTables(this.#onDiskError))) this.#post({ kind: 'opened' });
+    } catch (error) {
+      this.#onDiskError(error as StateError);
+    }
+  }
+
+  readonly #onDiskError = (error: StateError): void => this.#post(this.#trouble(error));
+
+  #trouble({ code, message }: StateError): Input {
+    const kind = code === 'state_unusable' ? 'failed' : 'damaged';
+    return { kind: 'trouble', trouble: { kind, detail: message } };
+  }
+
+  readonly #post = (input: Input): void => {
+    if (this.self.signal.aborted) return;
+    this.#inbox.push(input);
+    this.self.send(this.self.pid, WAKE);
+  };
+
+  #publish(): void {
+    const state = this.#state;
+    const status = statusOf(state);
+    this.#subscribers.update(status, viewsOf(state, status, this.#revision));
+    if (!state.isStopping) for (const event of this.#statusLog.linesFor(status, this.#env.now())) this.#log(event);
+  }
+
+  #log(event: ClusterLogEvent): void {
+    const { node, pid } = this.self;
+    logChannel.publish({ creation: pid.creation, line: logLine(CLUSTER_LOG, node, event) });
+    if (event.code !== 'data_lost' && event.code !== 'memory_reset') return;
+    const { settings, buckets } = this.#state;
+    for (const bucket of new Set([...settings.buckets, ...buckets.keys()]))
+      this.#subscribers.publish({ kind: 'dataLost', bucket });
+  }
+
+  #armTick(): void {
+    const afterMs = tickAfterMs(this.#state);
+    if (this.#timer !== null && this.#timer.afterMs <= afterMs) return;
+    if (this.#timer !== null) this.self.cancelTimer(this.#timer.ref);
+    this.#timer = { ref: this.self.sendAfter(afterMs, this.self.pid, TICK), afterMs };
+  }
+}

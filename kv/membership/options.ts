@@ -1,0 +1,131 @@
+/** The options of a node's part in a cluster, checked before anything starts. */
+import { resolve } from 'node:path';
+import type { QuorateError } from '../../runtime/index.ts';
+import { hostOf, invalidArgument, isLoopback, parseNodeName } from '../../runtime/internal.ts';
+import type { NodeName } from '../paxos/messages.ts';
+import { VOTERS_MAX } from '../paxos/quorum.ts';
+
+export interface ClusterOptions {
+  /** The number of voters when the cluster is bootstrapped; default 3. A decision needs more than half of them. */
+  readonly clusterSize?: number;
+  /**
+   * The initial members: the nodes that may bootstrap the cluster. Use the same list on all nodes, with at least
+   * `clusterSize` names or exactly one, and keep it when the cluster grows.
+   *
+   * For a node named `n2@host`, the default is `n1@host` up to `clusterSize`. With `clusterSize: 1` and no `join`, the
+   * default is this node, so each instance forms its own cluster.
+   */
+  readonly founders?: readonly NodeName[];
+  /**
+   * Further nodes to contact. One node of the cluster is enough. Without `founders`, a node whose name differs from all
+   * of these by more than its number never bootstraps, such as `web1` that joins `n1`.
+   */
+  readonly join?: readonly NodeName[];
+  /**
+   * The directory for the node's keys and cluster membership; default `~/.local/state/quorate/<node>`. With null the
+   * node keeps both in memory, and `bootstrap` is required.
+   */
+  readonly dataDir?: string | null;
+  /**
+   * Use `new` at the first start of this node and `join` at every later start. With `join`, the node never bootstraps
+   * a cluster, even if its data directory is empty. Required with `dataDir: null`.
+   */
+  readonly bootstrap?: 'new' | 'join';
+  /**
+   * How long a voter may be unavailable before a non-voting node replaces it, if there is one. Default 20,000 ms.
+   * With `Infinity`, only `Cluster.replaceMember` does.
+   */
+  readonly replaceAfterMs?: number;
+}
+
+export interface CheckedClusterOptions {
+  readonly clusterSize: number;
+  readonly initialMembers: readonly NodeName[];
+  readonly join: readonly NodeName[];
+  readonly dataDir: string | null | undefined;
+  readonly mayBootstrap: boolean;
+  readonly replaceAfterMs: number;
+  /** A cluster may exist on nodes that this node does not know, so it waits for them to dial before it bootstraps. */
+  readonly listensFirst?: boolean;
+  readonly takesAnySize?: boolean;
+}
+
+type Given = { readonly [Name in keyof ClusterOptions]: ClusterOptions[Name] | undefined };
+
+function invalidOption(option: string, expected: string, value: unknown): QuorateError {
+  return invalidArgument('Cluster options', option, expected, value);
+}
+
+/** Call this before the path is normalized, because `path.join` turns `./~/x` into `~/x`. @throws `badarg` */
+export function assertDataDir(path: string | null | undefined): void {
+  if (typeof (path ?? '') !== 'string' || path === '') throw invalidOption('dataDir', 'the path of a directory', path);
+  if (/^~(\/|$)/.test(path ?? '')) throw invalidOption('dataDir', 'a path without ~, which only a shell expands', path);
+}
+
+/** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
+export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
+  const { clusterSize = 3, join = [], dataDir, bootstrap, replaceAfterMs = 20_000 } = options;
+  if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > VOTERS_MAX)
+    throw invalidOption('clusterSize', `an integer from 1 to ${VOTERS_MAX}`, clusterSize);
+  if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
+    throw invalidOption('bootstrap', "'new' or 'join'", bootstrap);
+  if (typeof replaceAfterMs !== 'number' || !(replaceAfterMs >= 0))
+    throw invalidOption('replaceAfterMs', 'a number of milliseconds', replaceAfterMs);
+  assertDataDir(dataDir);
+  for (const [option, names] of Object.entries({ founders: options.founders, join })) {
+    if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
+    const expected = "an array of ASCII node names without ports, such as ['n1@127.0.0.1'] or ['n1@fd00::1']";
+    throw invalidOption(option, option === 'join' ? `dns:HOST, srv:NAME or ${expected}` : expected, names);
+  }
+  // A cluster of one without `join` is this node alone, whatever number its name ends in.
+  const isAlone = clusterSize === 1 && join.length === 0;
+  const isJoiner = options.founders === undefined && joinsOthers(nodeName, join);
+  const founders =
+    options.founders ??
+    (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultInitialMembers(nodeName, clusterSize));
+  // The list may be too short for `clusterSize`, because the cluster may have grown since its bootstrap.
+  if (founders.length === 0 || new Set(founders).size !== founders.length)
+    throw invalidOption('founders', 'a list of one or more different node names', founders);
+  if (dataDir === null && bootstrap === undefined) {
+    const isOnlyMember = isAlone && founders.join() === nodeName;
+    const expected = isOnlyMember ? "'new'" : "'new' at the node's first start and 'join' at later starts";
+    throw invalidOption('bootstrap', `${expected} when dataDir is null`, bootstrap);
+  }
+  return {
+    clusterSize,
+    initialMembers: founders,
+    join: join.filter((name) => name !== nodeName),
+    // The application may change its working directory later.
+    dataDir: typeof dataDir === 'string' ? resolve(dataDir) : dataDir,
+    mayBootstrap: bootstrap !== 'join',
+    replaceAfterMs,
+    // Not on loopback: tests bootstrap many clusters there, and a local data directory outlives its process.
+    listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),
+    takesAnySize: isJoiner && options.clusterSize === undefined,
+  };
+}
+
+/** Also in `startQuorate`, which needs one to begin with. */
+export function isNodeName(name: unknown): name is NodeName {
+  return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
+}
+
+/** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more, and no brackets. */
+export function isDialable(name: unknown): boolean {
+  return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
+}
+
+/** Whether the node only joins nodes of another kind, as `web1` joins `n1`. It is not an initial member then. */
+function joinsOthers(nodeName: NodeName, join: readonly NodeName[]): boolean {
+  const stemOf = (name: NodeName): string => name.replace(/\d*@.*/, '');
+  return join.length > 0 && join.every((name) => stemOf(name) !== stemOf(nodeName));
+}
+
+function defaultInitialMembers(nodeName: NodeName, clusterSize: number): readonly NodeName[] {
+  const [, base, , rest] = /^(.*?)(\d+)(@.*)$/.exec(nodeName) ?? [];
+  if (base === undefined || rest === undefined) {
+    if (clusterSize === 1) return [nodeName];
+    throw invalidOption('name', 'numbered, as in n1@host, unless founders or join lists other nodes', nodeName);
+  }
+  return Array.from({ length: clusterSize }, (_, i) => `${base}${i + 1}${rest}`);
+}

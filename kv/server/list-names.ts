@@ -1,0 +1,12 @@
+/** Names and numbers in a sentence. */
+
+export function list(names: readonly string[]): string {
+  if (names.length === 0) return 'no node';
+  if (names.length === 1) return names[0] as string;
+  return `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
+}
+
+/** "1 is", "2 are" */
+export function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
+}

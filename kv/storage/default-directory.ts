@@ -1,0 +1,33 @@
+/** The location of the data directory when `dataDir` is not set. */
+import { homedir, userInfo } from 'node:os';
+import { isAbsolute, join } from 'node:path';
+import { storageError } from './error-messages.ts';
+
+/**
+ * `$XDG_STATE_HOME/quorate`, or `~/.local/state/quorate` if that variable is unset, empty or relative.
+ *
+ * @throws `state_unusable` if the user has no home directory
+ */
+export function userDataDirectory(environment: NodeJS.ProcessEnv = process.env): string {
+  const given = environment['XDG_STATE_HOME'] ?? '';
+  return join(isAbsolute(given) ? given : join(home(), '.local', 'state'), 'quorate');
+}
+
+function home(): string {
+  try {
+    return isAbsolute(homedir()) ? homedir() : userInfo().homedir;
+  } catch (cause) {
+    throw storageError('no_home_directory', {}, cause);
+  }
+}
+
+/**
+ * The default data directory of a node.
+ *
+ * ```ts
+ * const dataDir = defaultDataDir('n1@127.0.0.1');
+ * ```
+ */
+export function defaultDataDir(nodeName: string, environment?: NodeJS.ProcessEnv): string {
+  return join(userDataDirectory(environment), encodeURIComponent(nodeName));
+}

@@ -1,0 +1,163 @@
+/**
+ * An exclusive lock on a directory. The holder listens on a Unix socket in it, and the kernel closes the socket when
+ * the holder exits. So the lock needs no cleanup after `kill -9`, and works between containers that share a volume,
+ * where process ids mean nothing. It does not work between machines that share a network drive.
+ *
+ * A contender publishes its own socket and then looks for others, so of two concurrent contenders at least one sees the
+ * other. A socket is renamed to its public name only when it is listening, and names are never reused. A socket that
+ * refuses connections is therefore permanently dead, and can be removed.
+ */
+import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
+import { connect, createServer, type Server } from 'node:net';
+import { join } from 'node:path';
+import { hasCode, realEnv } from '../../runtime/index.ts';
+import { io, sleep } from '../../runtime/internal.ts';
+import { randomId } from '../server/random-id.ts';
+
+const PREFIX = 'lock-';
+/** Only such files are removed, because the application may keep its own files in the directory. */
+const SOCKET_NAME = /^lock-\d+-[\da-f]{16}$/;
+/** A killed process can take seconds to exit if it has a lot of memory or the machine is busy. */
+const TIMEOUT_MS = 4000;
+const RETRY_MS = 50;
+/** The longest socket path that works on every platform. */
+const ADDRESS_MAX = 100;
+
+export interface DirectoryLock {
+  /** The file name of the socket. */
+  readonly name: string;
+  release(): Promise<void>;
+}
+
+export class DirectoryInUse extends Error {
+  /** The process id of the holder, in its own container. */
+  readonly pid: string;
+  constructor(pid: string) {
+    super(`in use by process ${pid}`);
+    this.pid = pid;
+  }
+}
+
+/**
+ * Rejects with `DirectoryInUse` if another process or thread still holds the lock after a few seconds, and with errors
+ * of the file system.
+ */
+export async function lockDirectory(directory: string): Promise<DirectoryLock> {
+  const deadline = realEnv.now() + TIMEOUT_MS;
+  for (;;) {
+    let other = await findOther(directory, null);
+    if (other === null) {
+      const lock = await publishSocket(directory);
+      other = await findOther(directory, lock.name).catch(async (error: unknown) => {
+        await lock.release();
+        throw error;
+      });
+      if (other === null) return lock;
+      await lock.release();
+    }
+    if (realEnv.now() >= deadline) throw new DirectoryInUse(other.split('-')[1] ?? '');
+    // The delay is random, so that two contenders that saw each other do not collide again.
+    await sleep(realEnv, RETRY_MS * (0.5 + realEnv.random()));
+  }
+}
+
+async function publishSocket(directory: string): Promise<DirectoryLock> {
+  const id = `${process.pid}-${randomId(realEnv, 8)}`;
+  const name = `${PREFIX}${id}`;
+  const server = createServer((socket) => socket.on('error', () => undefined).destroy());
+  await atAddress(directory, `new-${id}`, (address) => listen(server, address));
+  try {
+    await io.rename(join(directory, `new-${id}`), join(directory, name));
+  } catch (error) {
+    server.close();
+    throw error;
+  }
+  return {
+    name,
+    async release() {
+      // The removal runs on the I/O thread, so a write that is in progress there ends before the lock is free.
+      await remove(join(directory, name));
+      await new Promise((resolve) => server.close(resolve));
+    },
+  };
+}
+
+/** False if the directory has been removed or replaced, for example because its volume was unmounted. */
+export function isLockThere(directory: string, name: string): Promise<boolean> {
+  return io.access(join(directory, name)).then(
+    () => true,
+    (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
+  );
+}
+
+/** A socket that cannot be removed, as on a read-only disk, is harmless once it is closed. */
+function remove(socket: string): Promise<void> {
+  return io.remove(socket).catch(() => undefined);
+}
+
+function listen(server: Server, path: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once('error', reject).listen({ path, exclusive: true }, () => {
+      server.off('error', reject).on('error', () => undefined);
+      server.unref();
+      resolve();
+    });
+  });
+}
+
+/** Returns the name of a live socket other than `own`, and removes dead sockets. */
+async function findOther(directory: string, own: string | null): Promise<string | null> {
+  for (const name of await io.readdir(directory)) {
+    if (!SOCKET_NAME.test(name) || name === own) continue;
+    try {
+      if (await atAddress(directory, name, isListening)) return name;
+    } catch (error) {
+      if (!hasCode(error, 'ENOENT')) throw error;
+      // If the socket still exists, it is /proc that is missing.
+      if (await isLockThere(directory, name))
+        throw new Error(`the path of ${name} is too long for a socket, and /proc is not mounted`, { cause: error });
+    }
+    await remove(join(directory, name));
+  }
+  return null;
+}
+
+function isListening(path: string): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(path);
+    socket.once('connect', () => {
+      socket.destroy();
+      resolve(true);
+    });
+    socket.once('error', (error) => {
+      if (hasCode(error, 'ECONNREFUSED')) resolve(false);
+      // The holder is too busy to accept, or is just exiting. The next attempt probes it again.
+      else if (hasCode(error, 'EAGAIN') || hasCode(error, 'ECONNRESET')) resolve(true);
+      else reject(error);
+    });
+  });
+}
+
+/** A path that is too long for a socket is reached through /proc on Linux, and through a symlink elsewhere. */
+async function atAddress<T>(directory: string, name: string, use: (address: string) => Promise<T>): Promise<T> {
+  const path = join(directory, name);
+  if (Buffer.byteLength(path) <= ADDRESS_MAX) return use(path);
+  if (process.platform !== 'linux') return byLink(directory, (link) => use(join(link, name)));
+  const handle = await open(directory, 'r');
+  try {
+    return await use(`/proc/self/fd/${handle.fd}/${name}`);
+  } finally {
+    await handle.close();
+  }
+}
+
+async function byLink<T>(directory: string, use: (link: string) => Promise<T>): Promise<T> {
+  // On macOS, `tmpdir()` alone takes half of a socket address.
+  const own = await mkdtemp('/tmp/quorate-');
+  try {
+    await symlink(await realpath(directory), join(own, 'state'));
+    return await use(join(own, 'state'));
+  } finally {
+    await rm(own, { recursive: true }).catch(() => undefined);
+  }
+}

@@ -1,0 +1,138 @@
+/** A key table behaves like a Map, whether its entries are cached or packed. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { gatherPart } from '../../../../kv/bucket/listing.ts';
+import { ZERO } from '../../../../kv/paxos/ballot.ts';
+import { EMPTY, makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
+import { isSettled, PlainEntries, type Entries } from '../../../../kv/paxos/entries.ts';
+import type { Ballot, Entry, Key } from '../../../../kv/paxos/messages.ts';
+import { readEntries } from '../../../../kv/storage/entry-fields.ts';
+import { fieldsOf, readAll } from '../../../../kv/storage/fields.ts';
+import type { Cursor } from '../../../../kv/storage/keys/block.ts';
+import { KeyTable } from '../../../../kv/storage/keys/key-table.ts';
+import { positionOf, SHARDS, writeEntryAt } from '../../../../kv/storage/keys/shards.ts';
+import { Random } from '../../../../kv/testing/random.ts';
+import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
+import { realEnv } from '../../../../runtime/env.ts';
+import { heapKept } from '../../../kit/heap.ts';
+
+function entryOf(random: Random, round: number): Entry {
+  const b: Ballot = { epoch: 1, round, proposer: 2 ** 52 + random.below(5) };
+  const live = random.chance(0.9);
+  const history = live && random.chance(0.8) ? [] : [b];
+  const cell = {
+    live,
+    once: live && random.chance(0.5),
+    value: `${round}\u00ff`,
+    created: b,
+    bind: null,
+    history,
+    historyCut: ZERO,
+  };
+  const chosen = random.chance(0.8);
+  // The epoch of a chosen entry is not stored.
+  const acceptedEpoch = chosen ? 0 : 1;
+  const seen = random.chance(0.1) ? [{ life: b }] : [];
+  return { promised: b, acceptedAt: b, fast: false, cell, chosen, acceptedEpoch, floorBefore: ZERO, seen };
+}
+
+const sorted = (entries: Iterable<readonly [Key, Entry]>): unknown[] =>
+  [...entries].sort(([a], [b]) => (a < b ? -1 : 1));
+
+test('large entries are listed a few at a time', () => {
+  const table = new KeyTable();
+  for (let i = 0; i < 200; i++) table.set('x'.repeat(100_000 + i), entryOf(new Random(1), 1));
+  const { length } = [...table.from(0, 2000)];
+  assert.ok(length > 0 && length < 20, `${length} at once`);
+});
+
+test('a listing returns each remaining key once, although the table changes between its turns', async () => {
+  const [table, random] = [new KeyTable(), new Random(1)];
+  for (let i = 0; i < 3000; i++) table.set(`stays ${i}`, entryOf(random, 1));
+  let turns = 0;
+  const yieldTurn = (then: () => void): void => {
+    turns += 1;
+    for (let i = 0; i < 3000; i++) table.set(`${i % 2 === 0 ? 'stays' : turns} ${i}`, entryOf(random, turns + 1));
+    then();
+  };
+  const { next, entries } = await gatherPart(table.from(0, Infinity), { ...realEnv, yieldTurn });
+  const stayed = entries.map(([key]) => key).filter((key) => key.startsWith('stays'));
+  assert.deepEqual([next, stayed.length, new Set(stayed).size], [SHARDS, 3000, 3000]);
+  assert.ok(turns >= 6, `${turns} turns`);
+});
+
+const unsettledOf = (entries: Entries): unknown[] => sorted({ [Symbol.iterator]: () => entries.unsettled() });
+
+test('it matches a Map through random changes, and its snapshots do not change', () => {
+  const random = new Random(1);
+  const table = new KeyTable();
+  const map = new PlainEntries();
+  const snapshots: (readonly [Cursor, unknown[]])[] = [];
+  for (let round = 1; round <= 60_000; round++) {
+    const key = canonicalKey(`k${random.below(random.chance(0.5) ? 20_000 : 20)}`);
+    const what = random.unit();
+    if (what < 0.5) {
+      const entry = entryOf(random, round);
+      for (const one of [table, map]) one.set(key, { ...entry });
+    } else if (what < 0.6) assert.equal(table.delete(key), map.delete(key));
+    else if (what < 0.8) {
+      const [one, other] = [table.get(key), map.get(key)];
+      assert.deepEqual(one, other);
+      if (one !== undefined && other !== undefined) {
+        one.chosen = other.chosen = true;
+        one.acceptedEpoch = other.acceptedEpoch = 0;
+        one.cell = other.cell = { ...EMPTY, ...one.cell, value: 'x'.repeat(random.below(100)) };
+      }
+    } else if (what < 0.9) assert.deepEqual(table.peek(key), map.get(key));
+    else assert.equal(table.has(key), map.has(key));
+    // Observations are never stored.
+    if (round % 14_000 === 0)
+      snapshots.push([table.snapshot(), sorted([...map].map(([key, entry]) => [key, { ...entry, seen: [] }]))]);
+  }
+  assert.deepEqual([table.size, table.bytes], [map.size, map.bytes]);
+  assert.equal(table.tombstones, [...map.values()].filter(({ cell }) => cell?.live !== true).length);
+  assert.ok([...map.values()].some((entry) => !isSettled(entry)));
+  assert.deepEqual(unsettledOf(table), unsettledOf(map));
+  assert.deepEqual(sorted(table), sorted(map));
+  assert.deepEqual([...table.keys()].sort(), [...map.keys()].sort());
+  for (const [cursor, expected] of snapshots) {
+    const bytes = fieldsOf((writer) => {
+      while (cursor.advance()) writeEntryAt(writer, cursor);
+    });
+    assert.deepEqual(sorted(readAll(bytes, readEntries)), expected);
+  }
+});
+
+test('keys are listed in the order of their positions, from any position', () => {
+  const table = new KeyTable();
+  for (let i = 0; i < 2000; i++) table.set(`k${i}`, entryOf(new Random(1), 1));
+  const all = [...table.keysFrom(0)];
+  assert.deepEqual(
+    all.map(([position]) => position),
+    [...table.keys()].map(positionOf).sort((a, b) => a - b),
+  );
+  assert.deepEqual([...table.keysFrom(all[777]?.[0] ?? 0)], all.slice(777));
+});
+
+for (const [what, count, value, chosen] of [
+  ['many entries that are not settled', 100_000, 100, false],
+  ['large values', 100, 500_000, true],
+] as const) {
+  test(`${what} use almost no heap`, () => {
+    const before = heapKept();
+    const table = new KeyTable();
+    for (let i = 0; i < count; i++) {
+      const cell = { ...EMPTY, live: true, value: Buffer.alloc(value, i).toString('latin1') };
+      table.set(`k${i}`, { ...entryOf(new Random(i), 1), chosen, cell });
+    }
+    const used = heapKept() - before;
+    assert.ok(used < 8_000_000 && table.size === count, `${used} bytes`);
+  });
+}
+
+test('a tombstone that is retained until a deadline is counted, but is not listed as unsettled', () => {
+  const [table, entry] = [new KeyTable(), entryOf(new Random(1), 1)];
+  const cell = makeCell({ ...TOMBSTONE, bind: { pid: null, node: null, key: null, until: 1 } }, null, entry.promised);
+  table.set('key', { ...entry, cell, chosen: true, seen: [] });
+  assert.deepEqual([table.tombstones, unsettledOf(table)], [1, []]);
+});
