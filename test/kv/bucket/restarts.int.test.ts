@@ -155,7 +155,9 @@ test('a bucket stopped on one node and started again there under load loses noth
     const nodes = await startedThree(cluster);
     const [a, b, c] = nodes;
     const pids = [await start(a), await start(b), await start(c)];
-    await votesIn(c, 3);
+    await eventually(() =>
+      nodes.every(({ node }) => localBucket(node.scheduler, 'Mine')?.proposer?.isWhole() === true),
+    );
     const load = new Load([a, b], 'Mine');
     await stop(c, pids[2] as Pid);
     const before = load.answered.size;

@@ -1,4 +1,6 @@
-/** What operators ask of a running cluster: to resize it, to replace a member, and to reset it after too many losses. */
+/**
+ * What operators ask of a running cluster: to resize it, to replace a member, and to reset it after too many losses.
+ */
 import { Violation } from '../invariants.ts';
 import type { HardStates } from './hard-states.ts';
 import type { PlannedFault } from './plan.ts';

@@ -136,7 +136,8 @@ export function describeParameters(p: Parameters): string {
     ', ',
   );
   return (
-    `${p.machines} machines, size ${p.clusterSize}, replacement after ${p.replaceAfterMs} ms, ${p.operations} operations on ${p.keys} keys in ${Math.round(p.busyMs)} ms ` +
+    `${p.machines} machines, size ${p.clusterSize}, replacement after ${p.replaceAfterMs} ms, ` +
+    `${p.operations} operations on ${p.keys} keys in ${Math.round(p.busyMs)} ms ` +
     `(puts ${p.puts}, changes ${p.changes}, bound ${p.bound}); faults: ${faults || 'none'}; latency ${p.latencyMs.join('-')} ms, ` +
     `disk ${p.saveMs.join('-')} ms, tick time ${p.netTicktimeMs} ms, clocks off by up to ${p.skewMs} ms` +
     (p.locks === null ? '' : `; ${describeLocks(p.locks)}`)
