@@ -2,6 +2,7 @@
  * Keys and values as the store holds them: both as encoded terms, one character per byte. A value is encoded once, by
  * its caller's thread, travels and lies as that, and is decoded by who reads it.
  */
+import { hasCode, type NotSendableError } from '../runtime/index.ts';
 import {
   canBeName,
   canonicalKey,
@@ -12,7 +13,7 @@ import {
   textToTerm,
   TOO_LARGE,
 } from '../runtime/internal.ts';
-import { hasCode, type NotSendableError } from '../runtime/index.ts';
+import { StoreError } from './errors.ts';
 
 /** Largest encoded value. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024;
@@ -109,4 +110,11 @@ function storable(
       );
   }
   return { ok: true, value: encoded };
+}
+
+/** Returns the checked value. @throws `invalid_value`, which names the operation and the path of the fault */
+export function accepted<T>(operation: string, result: Checked<T>): T {
+  if (result.ok) return result.value;
+  const { path, message } = result;
+  throw new StoreError('invalid_value', 'not-applied', `${operation}: ${message}`, { details: { path } });
 }

@@ -1,6 +1,6 @@
 /** `Paxtor`: locks that the whole cluster agrees on, and processes of which it has one. */
 import { Paxtor as Locks } from './locks/paxtor.ts';
-import { childSpec, hold, lookup, move, name, whereis } from './singletons/names.ts';
+import { childSpec, hold, lookup, move, name, whereis } from './coordination/singletons/names.ts';
 
 const Singletons: {
   readonly name: typeof name;

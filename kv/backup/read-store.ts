@@ -2,12 +2,13 @@
 import { canonicalKey, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { tuple } from '../../runtime/index.ts';
 import { streamCells } from '../bucket/collect-keys.ts';
-import { selectsOf, type Selector } from '../bucket/selector.ts';
+import { selectsOf, type Selector } from '../server/selector.ts';
 import { VERSIONS } from '../keys/versions.ts';
 import { PROCLAIMED } from '../leader/proclaimed.ts';
 import type { CommonOptions } from '../operations/kv-options.ts';
 import { liveCell } from '../operations/lifetime.ts';
-import { presentScheduler, refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { presentScheduler } from '../server/scheduler.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Key } from '../paxos/messages.ts';
 import type { BackupEntry } from './file.ts';

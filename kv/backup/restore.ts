@@ -4,11 +4,12 @@
  */
 import { termToText } from '../../runtime/internal.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { untilKnown } from '../locks/until-known.ts';
+import { untilKnown } from '../server/until-known.ts';
 import { nodeError } from '../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { plain, type Done } from '../operations/results.ts';
-import { presentScheduler, runRequest } from '../operations/run-request.ts';
+import { runRequest } from '../operations/run-request.ts';
+import { presentScheduler } from '../server/scheduler.ts';
 import { newestChange } from '../paxos/change.ts';
 import type { Cell, Lifetime } from '../paxos/messages.ts';
 import type { Backup, BackupEntry } from './file.ts';

@@ -19,7 +19,7 @@ import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { readiness, tryCall } from './readiness.ts';
-import type { Selector } from './selector.ts';
+import type { Selector } from '../server/selector.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;

@@ -8,7 +8,7 @@ import type { Cell, Key, MemberId, RegisterReply, RegisterRequest } from '../pax
 import type { Operation } from '../paxos/operation.ts';
 import type { Proposer } from '../paxos/proposer-state.ts';
 import type { StoredAcceptor } from '../storage/table.ts';
-import type { Selector } from './selector.ts';
+import type { Selector } from '../server/selector.ts';
 
 export interface LocalAcceptor {
   readonly core: StoredAcceptor;

@@ -5,7 +5,7 @@ import { StoreError } from '../errors.ts';
 import type { LockStatus, LockTicket } from '../locks/list-locks.ts';
 import { Paxtor } from '../locks/paxtor.ts';
 import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
-import { singletonOf } from '../singletons/messages.ts';
+import { singletonOf } from '../coordination/singletons/messages.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { guestTimes, startGuest, TAKEOVER_MS } from './guest.ts';

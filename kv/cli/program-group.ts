@@ -6,7 +6,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { hasCode, type Env } from '../../runtime/index.ts';
-import { pause } from '../operations/run-request.ts';
+import { pause } from '../server/waiting.ts';
 
 /**
  * Stands beside the group, in a session of its own: told which group it is, it ends that and its `furtherGroups`

@@ -4,8 +4,8 @@
  */
 import { realEnv } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
-import { Schedule, tellIfUntaken } from '../schedule/schedule.ts';
-import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../schedule/status.ts';
+import { Schedule, tellIfUntaken } from '../coordination/cron/cron.ts';
+import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../coordination/cron/status.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';

@@ -23,15 +23,17 @@ import {
 import { isBucketHere } from '../bucket/client.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
-import { decodeValue, encodeKey } from '../key.ts';
-import { accepted, writeOptions, type RegisterOptions, type WriteOptions } from '../operations/kv-options.ts';
+import { accepted, decodeValue, encodeKey } from '../key.ts';
+import { writeOptions, type RegisterOptions, type WriteOptions } from '../operations/kv-options.ts';
 import { liveCell, withLifetime } from '../operations/lifetime.ts';
 import { newestChange, type Expected, type Written } from '../paxos/change.ts';
 import type { Cell, Guard, Key, Lifetime } from '../paxos/messages.ts';
 import { plain, type Done } from '../operations/results.ts';
-import { asOperation, pause, refuseNoNode, runHere, runRequest } from '../operations/run-request.ts';
+import { asOperation, runHere, runRequest } from '../operations/run-request.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
+import { pause } from '../server/waiting.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { Turn } from './turns.ts';
+import { Turn } from '../server/key-turns.ts';
 
 export type QueryFunction<T, R> = (value: T | null) => R;
 

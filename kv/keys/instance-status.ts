@@ -8,8 +8,9 @@ import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../operations/kv-options.ts';
 import { asFailed, type Failed, type Refused } from '../operations/results.ts';
 import { entryStatus, type InstanceStatus } from '../roles/roles.ts';
-import { refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
-import { within } from '../operations/within.ts';
+import { refuseUnanswered } from '../operations/run-request.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
+import { within } from '../server/waiting.ts';
 
 export type ReplicaStatus =
   | Omit<Exclude<InstanceStatus, { readonly kind: 'nil' }>, 'value'>

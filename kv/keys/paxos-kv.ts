@@ -16,9 +16,8 @@ import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { instanceStatus } from './instance-status.ts';
 import { fenced, lossOf } from '../operations/holding.ts';
-import { decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import {
-  accepted,
   DEFAULT_BUCKET,
   readGetOptions,
   readKeysOptions,
@@ -34,9 +33,10 @@ import {
 import { withLifetime } from '../operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../operations/results.ts';
 import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../operations/results.ts';
-import { asOperation, inStyle, refuseNoNode, refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { asOperation, inStyle, refuseUnanswered, runRequest } from '../operations/run-request.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
 import { isOfVersions } from './versions.ts';
-import { within } from '../operations/within.ts';
+import { within } from '../server/waiting.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
 import { watch } from '../watch/watch.ts';
 import type { Outcome } from '../paxos/decide.ts';

@@ -13,9 +13,8 @@ import { Anew, AS_IT_IS, type ChangeFunction } from '../operations/apply-change.
 import { changeRegister } from './cas-paxos.ts';
 import { StoreError, writeOnce } from '../errors.ts';
 import { fenced, type UnderLock } from '../operations/holding.ts';
-import { decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import {
-  accepted,
   holdingOptions,
   registerOptions,
   writeOptions,

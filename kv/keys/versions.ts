@@ -11,15 +11,16 @@ import { describeValue, nameAtom, presentEnv, runningScheduler } from '../../run
 import { copyTerm, isTagged, tuple, type Atom } from '../../runtime/index.ts';
 import { CASPaxos, missedTurn } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
-import { decodeValue, encodeKey, encodeValue } from '../key.ts';
-import { accepted, registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } from '../operations/kv-options.ts';
+import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } from '../operations/kv-options.ts';
 import { liveCell } from '../operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
-import { presentScheduler, refuseNoNode, runRequest } from '../operations/run-request.ts';
+import { runRequest } from '../operations/run-request.ts';
+import { presentScheduler, refuseNoNode } from '../server/scheduler.ts';
 import { isCount, listOf, object, optional, type Shape } from '../server/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { Turn } from './turns.ts';
+import { Turn } from '../server/key-turns.ts';
 
 export interface Version<T = unknown> {
   readonly ver: number;

@@ -5,15 +5,14 @@
 import { onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
 import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
 import { aborted, StoreError } from '../errors.ts';
-import { decodeValue, encodeKey, encodeValue } from '../key.ts';
-import { accepted } from '../operations/kv-options.ts';
+import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';
 import { assertLockOptions, type LockOptions } from '../locks/lock-options.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
-import { untilKnown } from '../locks/until-known.ts';
+import { untilKnown } from '../server/until-known.ts';
 import { Register } from '../keys/register.ts';
-import { presentScheduler, refuseNoNode } from '../operations/run-request.ts';
+import { presentScheduler, refuseNoNode } from '../server/scheduler.ts';
 import { observe } from './observe.ts';
 import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
 

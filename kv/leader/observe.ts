@@ -1,9 +1,9 @@
 /** Seeing who leads. */
 import { runningScheduler, signalOption, withAnyOf } from '../../runtime/internal.ts';
 import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
-import { encodeKey } from '../key.ts';
-import { accepted, type WatchOptions } from '../operations/kv-options.ts';
-import { refuseNoNode } from '../operations/run-request.ts';
+import { accepted, encodeKey } from '../key.ts';
+import { type WatchOptions } from '../operations/kv-options.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { STOPPING } from '../server/cast.ts';
 import { queueOf } from '../locks/queue.ts';

@@ -5,7 +5,7 @@
  */
 import { samePid } from '../../runtime/index.ts';
 import type { Needs } from '../bucket/context.ts';
-import { pause } from '../operations/run-request.ts';
+import { pause } from '../server/waiting.ts';
 import type { Entries } from './entries.ts';
 import type { Entry } from './entry.ts';
 import type { AcquireCast } from './messages.ts';

@@ -1,7 +1,7 @@
 /** A holder tells a key that it is there, before it writes anything. */
 import { fenced, type HeldLock } from '../operations/holding.ts';
-import { encodeKey } from '../key.ts';
-import { accepted, holdingOptions, type RegisterOptions } from '../operations/kv-options.ts';
+import { accepted, encodeKey } from '../key.ts';
+import { holdingOptions, type RegisterOptions } from '../operations/kv-options.ts';
 import type { Guard } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
 import { runRequest } from '../operations/run-request.ts';

@@ -2,15 +2,16 @@
 import { runningScheduler } from '../../runtime/internal.ts';
 import type { Pid } from '../../runtime/index.ts';
 import { collectCells } from '../bucket/collect-keys.ts';
-import { createPrefix } from '../bucket/selector.ts';
+import { createPrefix } from '../server/selector.ts';
 import { StoreError } from '../errors.ts';
-import { decodeKey } from '../key.ts';
-import { accepted, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
+import { accepted, decodeKey } from '../key.ts';
+import { readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import type { Ticket } from '../paxos/messages.ts';
 import { holdersOf, ticketsOf } from '../paxos/tickets.ts';
-import { refuseNoNode, refuseUnanswered } from '../operations/run-request.ts';
-import { within } from '../operations/within.ts';
+import { refuseUnanswered } from '../operations/run-request.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
+import { within } from '../server/waiting.ts';
 import { SHARED } from './lock-options.ts';
 import { LOCK_BUCKET } from './messages.ts';
 

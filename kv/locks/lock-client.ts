@@ -7,9 +7,8 @@ import { innerOf, pidThread, type ProcessState, type Resident, type Scheduler } 
 import { castTerm } from '../server/cast.ts';
 import { createTicket } from '../bucket/wire.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
-import { encodeKey } from '../key.ts';
-import { accepted } from '../operations/kv-options.ts';
-import { pause } from '../operations/run-request.ts';
+import { accepted, encodeKey } from '../key.ts';
+import { pause } from '../server/waiting.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Manner } from '../paxos/tickets.ts';
 import { tellStandIn } from './deaf.ts';

@@ -2,8 +2,8 @@
 import { BadArgumentError, copyTerm, type Self } from '../../runtime/index.ts';
 import { innerOf, onAbort } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
-import { encodeKey } from '../key.ts';
-import { accepted, type RegisterOptions } from '../operations/kv-options.ts';
+import { accepted, encodeKey } from '../key.ts';
+import { type RegisterOptions } from '../operations/kv-options.ts';
 import type { Key } from '../paxos/messages.ts';
 import { fenceKey } from './fence.ts';
 import type { HoldState } from '../operations/holding.ts';

@@ -1,8 +1,10 @@
 /** What an operator does about a lock that is not given back. */
-import { encodeKey } from '../key.ts';
-import { accepted, TIMEOUT_MS_DEFAULT } from '../operations/kv-options.ts';
+import { accepted, encodeKey } from '../key.ts';
+import { TIMEOUT_MS_DEFAULT } from '../operations/kv-options.ts';
 import { liveCell } from '../operations/lifetime.ts';
-import { pause, presentScheduler, runRequest } from '../operations/run-request.ts';
+import { runRequest } from '../operations/run-request.ts';
+import { presentScheduler } from '../server/scheduler.ts';
+import { pause } from '../server/waiting.ts';
 import { holdersOf, ticketsOf } from '../paxos/tickets.ts';
 import { LOCK_BUCKET } from './messages.ts';
 import { Paxtor } from './paxtor.ts';

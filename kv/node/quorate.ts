@@ -40,7 +40,7 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import type { WaitOptions } from '../operations/kv-options.ts';
 import { asListener } from '../server/as-listener.ts';
-import { startNamesServer } from '../singletons/names-server.ts';
+import { startNamesServer } from '../coordination/singletons/names-server.ts';
 import { boundTo, startCaller } from './bound.ts';
 import type { TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';

@@ -2,7 +2,9 @@
 import { hasCode, type Self } from '../../runtime/index.ts';
 import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
-import { pause, presentScheduler, RETRY_MS } from '../operations/run-request.ts';
+import { RETRY_MS } from '../operations/run-request.ts';
+import { presentScheduler } from '../server/scheduler.ts';
+import { pause } from '../server/waiting.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
 import { Cluster } from './cluster.ts';
 import { nodeStoreError } from './error-messages.ts';

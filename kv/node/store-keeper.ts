@@ -29,7 +29,7 @@ import type { ClusterStatus } from '../membership/status.ts';
 import { standInName } from '../server/bucket-names.ts';
 import { STOPPING } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
-import { leaveNames } from '../singletons/names-server.ts';
+import { leaveNames } from '../coordination/singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 

@@ -2,11 +2,11 @@
 import { Exit, hasCode, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../runtime/internal.ts';
 import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
-import { pause } from '../operations/run-request.ts';
-import { Schedule } from '../schedule/schedule.ts';
+import { pause } from '../server/waiting.ts';
+import { Schedule } from '../coordination/cron/cron.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
-import { MOVE } from '../singletons/messages.ts';
-import { askRunner, runnerOf } from '../singletons/runners.ts';
+import { MOVE } from '../coordination/singletons/messages.ts';
+import { askRunner, runnerOf } from '../coordination/singletons/runners.ts';
 import type { Action, ActionAnswer, ProcessAnswer } from './answers.ts';
 import { pidOf } from './census.ts';
 import { encodedOfId, isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';

@@ -1,8 +1,7 @@
 /** What the page calls a key, and by which it asks for it again: its encoding, as a place in an address can have it. */
 import { createHash } from 'node:crypto';
 import { nameOf } from '../../runtime/internal.ts';
-import { decodeKey, encodeKey } from '../key.ts';
-import { accepted } from '../operations/kv-options.ts';
+import { accepted, decodeKey, encodeKey } from '../key.ts';
 import type { Key } from '../paxos/messages.ts';
 
 /** Beyond that an address is refused, and a list of such keys would be as large as they all are. */

@@ -3,7 +3,7 @@ import { innerOf, pidCount, pidThread, runProcess } from '../../runtime/internal
 import { Exit, type Pid, type Self } from '../../runtime/index.ts';
 import { describeName } from './ids.ts';
 import { Supervisor, type ChildInfo } from '../../supervisors/index.ts';
-import { within } from '../operations/within.ts';
+import { within } from '../server/waiting.ts';
 import type { Branch, ObservedProcess } from './answers.ts';
 import { idOf, pidOf, takeCensus } from './census.ts';
 

@@ -5,10 +5,10 @@ import { Register } from '../keys/register.ts';
 import { leaderOf, proclaimedKeyOf, readProclaimed } from '../leader/proclaimed.ts';
 import { listLocks, type LockStatus, type LockTicket } from '../locks/list-locks.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
-import { isLockOfRun } from '../schedule/register.ts';
-import { Schedule } from '../schedule/schedule.ts';
-import type { ScheduleStatus } from '../schedule/status.ts';
-import { singletonOf } from '../singletons/messages.ts';
+import { isLockOfRun } from '../coordination/cron/register.ts';
+import { Schedule } from '../coordination/cron/cron.ts';
+import type { ScheduleStatus } from '../coordination/cron/status.ts';
+import { singletonOf } from '../coordination/singletons/messages.ts';
 import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
 import type { Holder, Listed, ObservedLeader, ObservedLock, ObservedSchedule, WorkAnswer } from './answers.ts';
 

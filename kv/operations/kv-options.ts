@@ -1,11 +1,11 @@
 /** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
 import { isAtom, isPid, type Atom, type Pid } from '../../runtime/index.ts';
 import { presentEnv } from '../../runtime/internal.ts';
-import { createPrefix, type Selector } from '../bucket/selector.ts';
-import { findUnknownOption, StoreError } from '../errors.ts';
-import { encodeKey, invalid, isName, type Checked } from '../key.ts';
+import { findUnknownOption } from '../errors.ts';
+import { accepted, encodeKey, invalid, isName, type Checked } from '../key.ts';
 import type { Guard, Key } from '../paxos/messages.ts';
 import { acceptorName } from '../server/bucket-names.ts';
+import { createPrefix, type Selector } from '../server/selector.ts';
 import { lossOf, readHolding, type UnderLock } from './holding.ts';
 
 export interface CommonOptions {
@@ -143,13 +143,6 @@ export function writeOptions(of: string, options: WriteOptions): ReadLifetimes {
 function assertHeld({ holding }: UnderLock): void {
   const loss = lossOf(holding);
   if (loss !== null) throw loss;
-}
-
-/** The value that was checked. @throws `invalid_value`, naming the function and the place */
-export function accepted<T>(of: string, checked: Checked<T>): T {
-  if (checked.ok) return checked.value;
-  const { path, message } = checked;
-  throw new StoreError('invalid_value', 'not-applied', `${of}: ${message}`, { details: { path } });
 }
 
 export function readWatchOptions(options: WatchOptions): Checked<ReadOptions & { readonly eventsMax: number }> {

@@ -7,20 +7,20 @@
 import type { Env } from '../../runtime/index.ts';
 import {
   follower,
-  noNode as noRuntimeNode,
   onAbort,
-  presentEnv,
   refuseNextTurn,
   runningScheduler,
   type Follower,
   type Scheduler,
 } from '../../runtime/internal.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../bucket/client.ts';
-import { localBucket } from '../bucket/local.ts';
 import type { LocalProposer } from '../bucket/context.ts';
+import { localBucket } from '../bucket/local.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
+import { presentScheduler, refuseNoNode } from '../server/scheduler.ts';
+import { pause } from '../server/waiting.ts';
 import { isInChange } from './apply-change.ts';
 import { inTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
@@ -150,36 +150,6 @@ export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options
 /** Rejects for a question that too few members have answered. */
 export function refuseUnanswered(at: Scheduler, bucket: string): Promise<never> {
   return refuseNextTurn(at.env, isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
-}
-
-/** Rejects with `no_node` a turn later: who asks again and again after a stop must not keep the program from ending. */
-export function refuseNoNode(): Promise<never> {
-  return refuseNextTurn(presentEnv(), noNode());
-}
-
-function noNode(): StoreError {
-  const { message, details } = noRuntimeNode();
-  return new StoreError('no_node', 'not-applied', message, { details });
-}
-
-/** The scheduler of the caller. @throws `no_node` */
-export function presentScheduler(): Scheduler {
-  const at = runningScheduler();
-  if (at === null) throw noNode();
-  return at;
-}
-
-/** Resolves after so many milliseconds, or as soon as the signal is aborted. */
-export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      timer.cancel();
-      unlisten();
-      resolve();
-    };
-    const timer = env.setTimer(ms, end);
-    const unlisten = onAbort(signal, end);
-  });
 }
 
 function engineHere(at: Scheduler, bucket: string): LocalProposer | null {

@@ -9,8 +9,9 @@ import { CLUSTER } from '../server/cast.ts';
 import { PROBE_KEY } from '../storage/storable.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { Style } from './results.ts';
-import { asOperation, pause, refuseNoNode, RETRY_MS, runRequest } from './run-request.ts';
-import { within } from './within.ts';
+import { asOperation, RETRY_MS, runRequest } from './run-request.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
+import { pause, within } from '../server/waiting.ts';
 
 /** Each further probe gets twice as long: over a slow link none would be answered. */
 const PROBE_MS = 500;

@@ -7,7 +7,7 @@ import { isLearnedTerm } from '../bucket/learner/feed-terms.ts';
 import { LearnerServer, type Feeding } from '../bucket/learner/learner-server.ts';
 import { ProposerServer } from '../bucket/proposer/proposer-server.ts';
 import { readiness } from '../bucket/readiness.ts';
-import type { Selector } from '../bucket/selector.ts';
+import type { Selector } from '../server/selector.ts';
 import { noBucket } from '../errors.ts';
 import { learnerName, proposerName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';

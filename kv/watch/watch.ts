@@ -1,11 +1,11 @@
 /** Watching keys: what is chosen for them, as it happens. */
 import { hasStopped, onAbort, presentEnv, refuseNextTurn, runningScheduler } from '../../runtime/internal.ts';
 import { currentSelf, Exit, type Self } from '../../runtime/index.ts';
-import { createPrefix, type Selector } from '../bucket/selector.ts';
+import { createPrefix, type Selector } from '../server/selector.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';
 import { readWatchOptions, type WatchOptions } from '../operations/kv-options.ts';
-import { presentScheduler } from '../operations/run-request.ts';
+import { presentScheduler } from '../server/scheduler.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from './subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';

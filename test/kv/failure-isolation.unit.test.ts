@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { Leader, PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
 import { lockKeyOf } from '../../kv/leader/proclaimed.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
-import { findStart } from '../../kv/singletons/spec.ts';
+import { findStart } from '../../kv/coordination/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { currentSelf, Exit } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, Leader, once, Paxtor, Register, StoreError } from '../../kv/index.ts';
-import { untilKnown } from '../../kv/locks/until-known.ts';
+import { untilKnown } from '../../kv/server/until-known.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';

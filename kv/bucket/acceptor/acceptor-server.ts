@@ -25,7 +25,7 @@ import { Attachment } from '../attach.ts';
 import { readBeat } from '../beats.ts';
 import { takePart, type BucketContext } from '../context.ts';
 import { gatherPart, Lister, writePart } from '../listing.ts';
-import { isSelector, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../../server/selector.ts';
 import { readRequestTerm, replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 import { AcceptorEngine, inactiveReply } from './acceptor-engine.ts';
 import { GO_ON, Pacer } from './pacer.ts';

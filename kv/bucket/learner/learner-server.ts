@@ -18,7 +18,7 @@ import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
-import { isSelector, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../../server/selector.ts';
 import { takePart, type BucketContext } from '../context.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */

@@ -23,7 +23,7 @@ import { Attachment } from '../attach.ts';
 import { takePart, type BucketContext, type LocalProposer, type Names } from '../context.ts';
 import { dropLocal, keepLocal } from '../local.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
-import { isSelector, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../../server/selector.ts';
 import { readReplyTerm } from '../wire.ts';
 import { ClientService } from './client-service.ts';
 import type { OperationCount } from './operation-counts.ts';

@@ -11,7 +11,7 @@ import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import type { Names } from '../context.ts';
 import { isDisputed, writePart } from '../listing.ts';
-import { commonPart, selectsOf, type Selector } from '../selector.ts';
+import { commonPart, selectsOf, type Selector } from '../../server/selector.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
 import { epochText, readHeadText, readUntilText } from './texts.ts';

@@ -20,7 +20,7 @@ import {
   type SweepTimes,
 } from '../context.ts';
 import { writePart } from '../listing.ts';
-import type { Selector } from '../selector.ts';
+import type { Selector } from '../../server/selector.ts';
 import { besideOf, RedisServer, type RedisClient } from './client.ts';
 import { LastingTrouble } from './lasting-trouble.ts';
 import { agreedOn, namesAfter, type Holders } from './listing.ts';

@@ -15,8 +15,7 @@ import {
   type Quorate,
   type QuorateOptions,
 } from '../../../kv/index.ts';
-import { encodeKey } from '../../../kv/key.ts';
-import { accepted } from '../../../kv/operations/kv-options.ts';
+import { accepted, encodeKey } from '../../../kv/key.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { storageAt } from '../../../kv/storage/replica.ts';
 import { Supervisor } from '../../../supervisors/index.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChangeQueue } from '../../../kv/bucket/proposer/change-queue.ts';
 import { Paxtor, Schedule, type StoreError } from '../../../kv/index.ts';
-import { Turn } from '../../../kv/keys/turns.ts';
+import { Turn } from '../../../kv/server/key-turns.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { realEnv } from '../../../runtime/env.ts';

@@ -9,7 +9,7 @@ import { PaxosKV, Paxtor, startQuorate, type Quorate } from '../../../kv/index.t
 import { PROTOCOL_VERSION } from '../../../kv/membership/messages.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
 import { REFUSED } from '../../../kv/server/store-server.ts';
-import { NAMES_SERVER } from '../../../kv/singletons/messages.ts';
+import { NAMES_SERVER } from '../../../kv/coordination/singletons/messages.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { isPid, LocalNode, type Atom, type Self } from '../../../runtime/index.ts';
 import type { ProcessState } from '../../../runtime/process/process-state.ts';

@@ -7,10 +7,10 @@ import { LOCK_BUCKET, noticeTerm, readNotice } from '../../../kv/locks/messages.
 import { globalKey } from '../../../kv/node/global-names.ts';
 import { plain } from '../../../kv/operations/results.ts';
 import { runRequest } from '../../../kv/operations/run-request.ts';
-import type { ScheduleRecord } from '../../../kv/schedule/record.ts';
-import { recordKeyOf } from '../../../kv/schedule/register.ts';
+import type { ScheduleRecord } from '../../../kv/coordination/cron/record.ts';
+import { recordKeyOf } from '../../../kv/coordination/cron/register.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
-import { keptKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../../kv/singletons/messages.ts';
+import { keptKeyOf, NAMES_SERVER, NODE_STOPS, WHERE } from '../../../kv/coordination/singletons/messages.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { atom, Exit, isDown, tuple, type Self } from '../../../runtime/index.ts';
 import { Pid } from '../../../runtime/term/pid.ts';

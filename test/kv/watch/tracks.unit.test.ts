@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Feed, Learned, type Fed } from '../../../kv/bucket/learner/learner.ts';
-import { createPrefix, selectsOf } from '../../../kv/bucket/selector.ts';
+import { createPrefix, selectsOf } from '../../../kv/server/selector.ts';
 import { encodeKey } from '../../../kv/key.ts';
 import { makeCell, type Draft } from '../../../kv/paxos/change.ts';
 import type { Ballot, Cell } from '../../../kv/paxos/messages.ts';

@@ -1,0 +1,42 @@
+/** Waits that end at a timeout or when a signal aborts. */
+import type { Env } from '../../runtime/index.ts';
+import { onAbort } from '../../runtime/internal.ts';
+import { aborted } from '../errors.ts';
+
+/** Null when it takes longer than that. @throws `aborted` */
+export async function within<T>(
+  work: Promise<T>,
+  env: Env,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<T | null> {
+  if (signal?.aborted === true) throw aborted('not-applied');
+  const limit = new AbortController();
+  const unlisten = onAbort(signal, () => limit.abort());
+  const isLate = pause(env, timeoutMs, limit.signal).then(() => null);
+  try {
+    const result = await Promise.race([work, isLate]);
+    if (isAborted(signal)) throw aborted('not-applied');
+    return result;
+  } finally {
+    unlisten();
+    limit.abort();
+  }
+}
+
+function isAborted(signal: AbortSignal | undefined): boolean {
+  return signal?.aborted === true;
+}
+
+/** Resolves after `ms` milliseconds, or as soon as the signal aborts. */
+export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      timer.cancel();
+      unlisten();
+      resolve();
+    };
+    const timer = env.setTimer(ms, end);
+    const unlisten = onAbort(signal, end);
+  });
+}

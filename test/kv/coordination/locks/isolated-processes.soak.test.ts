@@ -1,0 +1,233 @@
+/** Locks and the store in processes with a thread of their own. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Paxtor, startQuorate, type Hold, type Quorate } from '../../../../kv/index.ts';
+import { lockKeyOf } from '../../../../kv/coordination/singletons/messages.ts';
+import { Exit, isDown, type LocalNode, type Pid, type Self } from '../../../../runtime/index.ts';
+import { Threads } from '../../../../runtime/node/threads.ts';
+import { pidThread } from '../../../../runtime/term/pid.ts';
+import { GenServer, Next, type CastResult, type InitResult } from '../../../../supervisors/index.ts';
+import { holdFor } from '../../../fixtures/racing.ts';
+import { freePort } from '../../../kit/ports.ts';
+import { until } from '../../../kit/wait.ts';
+import { waitsForEver } from '../../kit/busy-holder.ts';
+
+const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
+const module = new URL('../../kit/busy-holder.js', import.meta.url).href;
+
+async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>, more = {}): Promise<void> {
+  const log: string[] = [];
+  const logger = (_level: string, line: string): void => void log.push(line);
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger } as const;
+  const epmd = { port: await freePort() };
+  const quorate = await startQuorate({ name: 'busy@127.0.0.1', cookie: 'secret', epmd, ...alone, ...more });
+  try {
+    await fn(quorate, log);
+  } finally {
+    await quorate.stop();
+  }
+}
+
+test('an isolated holder in an endless loop is ended with its thread when its lock is lost', () =>
+  withNode(({ node }) =>
+    node.run(async (self) => {
+      const pid = await self.spawn(module, 'holdAndLoop', ['job', self.pid], { isolated: true });
+      const token = (await self.receive()) as string;
+      const ref = self.monitor(pid);
+      await Paxtor.withLock('job', { steal: true }, async (next) => {
+        assert.ok(next.token > token);
+        await self.receive(isDown(ref), { timeoutMs: 20_000 });
+      });
+    }),
+  ));
+
+/** Resolves when an isolated process works under the lock `job`; `size` is how much it has done. */
+async function startWork(t: TestContext, self: Self, how: string): Promise<{ pid: Pid; size: () => number }> {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-work-'));
+  t.after(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
+  const file = join(folder, 'work');
+  const size = (): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+  const pid = await self.spawn(module, 'workUnderLock', [how, file], { isolated: true });
+  await until(() => size() > 0);
+  return { pid, size };
+}
+
+test('so is one in withLock', (t) =>
+  withNode(({ node }, log) =>
+    node.run(async (self) => {
+      const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
+      await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+      await until(() => log.some((line) => line.includes('an isolated process is killed: its lock is lost')));
+    }),
+  ));
+
+for (const how of ['lock', 'withLock'])
+  test(`so is one by ${how} when the thread of the lock server dies`, (t) =>
+    withNode(({ node }) =>
+      node.run(async (self) => {
+        const isGone = isDown(self.monitor((await startWork(t, self, how)).pid));
+        node.killThread(node.systemThread);
+        await self.receive(isGone, { timeoutMs: 20_000 });
+      }),
+    ));
+
+test('a node that stops lets the next one in when its isolated holder is gone, not before', async (t) => {
+  const founders = ['n1@127.0.0.1'];
+  const options = {
+    cookie: 'secret',
+    clusterSize: 1,
+    founders,
+    dataDir: null,
+    bootstrap: 'new',
+    logger: false,
+  } as const;
+  const epmd = { port: await freePort() };
+  const member = await startQuorate({ ...options, epmd, name: 'n1@127.0.0.1' });
+  t.after(() => member.stop());
+  const client = await startQuorate({ ...options, epmd, name: 'n2@127.0.0.1' });
+  t.after(() => client.stop());
+  await client.ready();
+  const { size } = await client.node.run((self) => startWork(t, self, 'lock'));
+  const entered = member.node.run(() => Paxtor.withLock('job', size));
+  await client.stop();
+  assert.equal(await entered, size());
+});
+
+test('a singleton on another thread than its runner is killed when that dies, as its lock is free then', () =>
+  withNode(({ node }) =>
+    node.run(async (self) => {
+      const user = await self.spawn(module, 'useDeaf', [self.pid], { isolated: true });
+      const isGone = isDown(self.monitor((await self.receive()) as Pid));
+      node.killThread(pidThread(user));
+      await self.receive(isGone, { timeoutMs: 20_000 });
+    }),
+  ));
+
+test('the thread of an isolated process that used the store and its locks ends with it', () =>
+  withNode(async ({ node, kv }) => {
+    const threads = async (): Promise<number> => (await node.stats()).length;
+    const before = await threads();
+    await node.run(async (self) => {
+      const pid = await self.spawn(module, 'useAndEnd', ['job'], { isolated: true });
+      await self.receive(isDown(self.monitor(pid)));
+    });
+    assert.equal((await kv.get('job')).ok, true);
+    await until(async () => (await threads()) === before);
+  }));
+
+class Listener extends GenServer<null, never, string, unknown, Pid> {
+  #owner!: Pid;
+  override init(owner: Pid): InitResult<null> {
+    this.#owner = owner;
+    return Next.ok(null);
+  }
+  override handleCast(message: string): CastResult<null> {
+    this.self.send(this.#owner, message);
+    return Next.noreply(null);
+  }
+}
+
+test('so does that of one that used a singleton, when its last cast to a global name has left', () =>
+  withNode(({ node }) =>
+    node.run(async (self) => {
+      const before = (await node.stats()).length;
+      await Paxtor.whereis(Paxtor.name('one', waitsForEver));
+      await Listener.start(self.pid, { name: { global: 'listener' } });
+      await self.spawn(module, 'useNamesAndEnd', [], { isolated: true });
+      assert.equal(await self.receive({ timeoutMs: 60_000 }), 'last');
+      await until(async () => (await node.stats()).length === before);
+    }),
+  ));
+
+test("a holder outlasts a standstill of its own thread, and ends by its own clock at one of the node's", async (t) => {
+  const locks = { beatMs: 100, fenceMs: 1500, stopMs: 400, takeoverMs: 2000 };
+  const both = {
+    cookie: 'secret',
+    clusterSize: 1,
+    founders: ['n1@127.0.0.1'],
+    dataDir: null,
+    bootstrap: 'new',
+  } as const;
+  const options = { ...both, logger: false, locks, epmd: { port: await freePort() } } as const;
+  const member = await startQuorate({ ...options, name: 'n1@127.0.0.1' });
+  const client = await startQuorate({ ...options, name: 'n2@127.0.0.1' });
+  t.after(() => Promise.all([client.stop(), member.stop()]));
+  await client.ready();
+  const hold = await new Promise<Hold>((resolve) =>
+    client.node.spawn(async (self) => {
+      resolve(await Paxtor.lock('job', { self }));
+      await self.receive();
+    }),
+  );
+  await client.node.run((self) => holdFor(self, 2000));
+  await until(() => hold.state !== 'doubtful');
+  assert.equal(hold.state, 'held');
+  const next = member.node.run(() => Paxtor.withLock('job', () => hold.state));
+  await client.node.spawn(RACING, 'holdFor', [3500], { thread: client.node.systemThread });
+  assert.equal(await next, 'lost');
+});
+
+test('a singleton ends with its lock while the thread of its runner is busy', () =>
+  withNode(
+    ({ node }) =>
+      node.run(async (self) => {
+        await self.spawn(module, 'useDeafAndLoop', [self.pid], { thread: 2 });
+        const isGone = isDown(self.monitor((await self.receive()) as Pid));
+        await Paxtor.withLock(lockKeyOf('deaf'), { steal: true }, () =>
+          self.receive(isGone, { timeoutMs: 20_000 }),
+        ).finally(() => node.killThread(2));
+      }),
+    { threads: 2 },
+  ));
+
+const ENDS: Record<string, (node: LocalNode, self: Self, top: Pid) => unknown> = {
+  'it is killed': (_node, self, top) => self.exit(top, Exit.kill),
+  'its lock is lost': () => Paxtor.withLock(lockKeyOf('tree'), { steal: true }, () => null),
+  'its runner dies with its thread': (node) => node.killThread(2),
+  'the lock server dies beside a busy runner': async (node) => {
+    await node.spawn(RACING, 'holdFor', [Infinity], { thread: 2 });
+    node.killThread(node.systemThread);
+  },
+};
+
+for (const [when, end] of Object.entries(ENDS))
+  test(`what is below a singleton on a thread is killed when ${when}`, () =>
+    withNode(
+      ({ node }) =>
+        node.run(async (self) => {
+          // so that the end may come before a process that was spawned there has begun
+          await self.spawn(RACING, 'delayTurns', [100], { thread: 3 });
+          await self.spawn(module, 'useDeafTree', [self.pid], { thread: 2 });
+          const top = (await self.receive()) as Pid;
+          const isGone = isDown(self.monitor(self.whereis('deaf') as Pid));
+          await end(node, self, top);
+          await self.receive(isGone, { timeoutMs: 20_000 }).finally(() => node.killThread(2));
+        }),
+      { threads: 3 },
+    ));
+
+test('a singleton without children that has ended frees its lock, however busy its thread is then', () =>
+  withNode(
+    ({ node }) =>
+      node.run(async (self) => {
+        const start = (own: Self): Promise<Pid> => own.spawn(module, 'endAndLoop', [], { thread: 2, link: true });
+        self.send(await Paxtor.whereis(Paxtor.name('brief', start)), 'end');
+        await Paxtor.withLock(lockKeyOf('brief'), { timeoutMs: 20_000 }, () => null).finally(() => node.killThread(2));
+      }),
+    { threads: 2 },
+  ));
+
+test('with quick times a busy holder has less grace than is left until the next one', (t) =>
+  withNode(
+    ({ node }) =>
+      node.run(async (self) => {
+        const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
+        const { mock } = t.mock.method(Threads.prototype, 'enforceKill');
+        await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+        assert.ok(mock.calls.some(({ arguments: [, withinMs = Infinity] }) => withinMs < 10));
+      }),
+    { locks: 'quick' },
+  ));
