@@ -68,7 +68,7 @@ async function readEntry(bucket: string, key: Key, signal: AbortSignal): Promise
   return { bucket, key, value: cell.value as string, writeOnce: cell.once, until, parent: parent?.key ?? null };
 }
 
-/** Whether the cell is bound to a process or a node, or is the queue of a lock. */
+/** Whether the cell is bound to a process or a node. */
 function isEphemeral({ bind }: Cell): boolean {
-  return bind !== null && (bind.pid !== null || bind.node !== null || bind.tickets !== undefined);
+  return bind !== null && (bind.pid !== null || bind.node !== null);
 }

@@ -60,9 +60,12 @@ export class Admission {
     return this.#waiting;
   }
 
-  /** True: it may begin. False: `next` gives it when it may. An urgent one always may. */
-  enter(operation: Operation, nowMs: number, isUrgent = false): boolean {
-    const isAdmitted = isUrgent || (this.#waiting.size === 0 && this.#hasRoom(operation, nowMs));
+  /**
+   * Whether the operation may begin now. Otherwise `next` returns it later. An urgent operation never waits, and neither
+   * does one that `leads` the contenders for its key.
+   */
+  enter(operation: Operation, nowMs: number, leads = false): boolean {
+    const isAdmitted = leads || operation.isUrgent || (this.#waiting.size === 0 && this.#hasRoom(operation, nowMs));
     if (isAdmitted) this.#admit(operation);
     else this.#waiting.add(operation);
     return isAdmitted;

@@ -26,7 +26,7 @@ import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } f
 import { request, type RequestOptions } from '../membership/ask.ts';
 import { acceptorName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
-import { createBucketContext, type BucketContext, type SweepTimes } from './context.ts';
+import { createBucketContext, type SweepTimes } from './context.ts';
 import { readiness } from './readiness.ts';
 import { hashOf } from './redis/client.ts';
 import { RedisMembers } from './redis/members.ts';
@@ -50,8 +50,6 @@ export interface BucketOptions {
   readonly storage?: RedisStorage;
   /** @internal time and randomness, for tests */
   readonly env?: Env;
-  /** @internal further children that share the bucket's context and start last */
-  readonly more?: (shared: BucketContext) => readonly ChildSpec[];
   /** @internal how soon the sweep acts, for tests */
   readonly sweepTimes?: SweepTimes;
 }
@@ -67,11 +65,10 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
     markInternal(self);
     const options = checkBucketOptions(given);
     const { bucket, env = presentEnv() } = options;
-    const { storage, ephemeral = null, sweepTimes, more = () => [] } = options;
+    const { storage, ephemeral = null, sweepTimes } = options;
     if (storage instanceof RedisStorage)
       return foreignTree(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
-    const shared = createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env);
-    return memberTree(shared, more(shared));
+    return memberTree(createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env));
   }
 }
 
@@ -84,7 +81,7 @@ export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions
     throw new BadArgumentError('a bucket needs a name: { bucket: "Name" }');
   if (bucket.startsWith('$'))
     throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are the cluster's own`);
-  const { env: _env, more: _more, sweepTimes: _times, ...named } = options;
+  const { env: _env, sweepTimes: _times, ...named } = options;
   assertKnown(named, { bucket: true, name: true, ephemeral: true, storage: true }, `bucket ${bucket}`);
   nameAtom(acceptorName(bucket)); // throws if the name is too long for an atom
   checkStorage(bucket, options);

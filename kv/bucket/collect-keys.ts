@@ -76,9 +76,9 @@ interface Told {
 }
 
 /**
- * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values,
- * of their lifetimes only the queues of locks, and of their histories only the newest change. Where they differ on
- * whether a key is live that is settled; the rest may turn out otherwise. Null, and nothing more, without a quorum.
+ * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values
+ * and lifetimes, and with only the newest change of their histories. A disagreement on whether a key is live is
+ * settled; the rest may turn out otherwise. Without a quorum it yields null and ends.
  */
 export async function* streamCells(
   at: Scheduler,

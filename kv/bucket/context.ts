@@ -86,24 +86,10 @@ export interface ForeignMembers {
   close(): void;
 }
 
-/** Whoever serves the locks of a bucket on this node hears here how their queues change. */
-export interface LockDesk {
-  /** How many have a lock here, or wait for one. */
-  readonly size: number;
-  /** From when a holder's time is over until a member may give him up, at least. */
-  readonly marginMs: number;
-  /** This node's acceptor knows that the cell is chosen. */
-  onLearned(key: Key, cell: Cell): void;
-  /** This node's proposer took tickets out that had ended. */
-  onErased(key: Key, cell: Cell): void;
-}
-
 interface Parts {
   acceptor: LocalAcceptor | null;
   proposer: LocalProposer | null;
   learner: LocalLearner | null;
-  /** Null: no locks are kept in this bucket. */
-  locks: LockDesk | null;
 }
 
 /** How soon the sweep acts on an entry that does not change. */
@@ -136,7 +122,7 @@ export function createBucketContext(
   env: Env,
   foreign: ForeignMembers | null = null,
 ): BucketContext {
-  const parts: Parts = { acceptor: null, proposer: null, learner: null, locks: null };
+  const parts: Parts = { acceptor: null, proposer: null, learner: null };
   const { sweepTimes = SWEEP_TIMES } = options;
   return { ...options, ...parts, sweepTimes, foreign, env };
 }

@@ -15,7 +15,7 @@ export interface KeysPart {
   readonly entries: readonly KeyedEntry[];
 }
 
-/** Of the selected keys (null: of all) the cells, of their lifetimes the queues of locks, and the newest change. */
+/** Encodes the heads of the selected keys, or of all keys if `selector` is null. */
 export function writePart({ next, entries }: KeysPart, selector: Selector | null): Uint8Array {
   const selects = selector === null ? null : selectsOf(selector);
   return fieldsOf((writer) => {
@@ -148,9 +148,8 @@ function bytesOf(selector: Selector | null): number {
 }
 
 /** Spelt out, as above: on Node 20 the spreads took longer than all the rest. */
-export function headOf({ live, once, created, bind, history, historyCut, guard }: Cell): Cell {
-  const queue = bind?.tickets === undefined ? null : bind;
-  const head = { live, once, value: null, created, bind: queue, history: history.slice(0, 1), historyCut };
+export function headOf({ live, once, created, history, historyCut, guard }: Cell): Cell {
+  const head = { live, once, value: null, created, bind: null, history: history.slice(0, 1), historyCut };
   return guard === undefined ? head : { ...head, guard };
 }
 

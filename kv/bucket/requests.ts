@@ -43,12 +43,17 @@ interface Guarded extends Asked {
   readonly guard: Guard | null;
 }
 
+interface Urgency {
+  /** The request does not wait in the proposer's backlog. This has an effect only on the proposer's own thread. */
+  readonly isUrgent?: boolean | undefined;
+}
+
 /** What any thread of the node can ask for. */
 export type OperationRequest =
   | (Guarded & { readonly kind: 'put'; readonly value: string; readonly lifetime: Lifetime | null })
   /** A put whose result says whether this very put created the key. */
   | (Asked & { readonly kind: 'claim'; readonly value: string; readonly lifetime: Lifetime | null })
-  | (Asked & { readonly kind: 'get' })
+  | (Asked & Urgency & { readonly kind: 'get' })
   /**
    * Writes a register if its cell is as expected; the result is what was done (`Written`), the outcome's cell the
    * present one.
@@ -64,7 +69,7 @@ export type OperationRequest =
   | (Asked & { readonly kind: 'fence'; readonly guard: Guard });
 
 /** What only callers on the proposer's own thread can ask for: functions do not travel. */
-export type LocalRequest = OperationRequest | (Asked & { readonly kind: 'change'; readonly change: Change });
+export type LocalRequest = OperationRequest | (Asked & Urgency & { readonly kind: 'change'; readonly change: Change });
 
 /**
  * `ended`: the proposer ended, or there is none now, and the operation did not take effect: its successor may be asked.
@@ -96,15 +101,18 @@ export function createOperationOf(request: LocalRequest, env: Env, nowMs: number
 
 function createOf(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {
   const deadlineMs = nowMs + request.timeoutMs;
+  const isUrgent = 'isUrgent' in request && request.isUrgent;
   switch (request.kind) {
     case 'put':
       return createPut(request.key, request.value, request.lifetime, { deadlineMs, tag: settle }, request.guard);
     case 'claim':
       return createClaim(request.key, request.value, request.lifetime, deadlineMs, settle);
     case 'get':
-      return createRead(request.key, { deadlineMs, tag: settle });
-    default:
-      return createChange(request.key, changeOf(request), { deadlineMs, systemMs: env.systemTime(), tag: settle });
+      return createRead(request.key, { deadlineMs, isUrgent, tag: settle });
+    default: {
+      const settings = { deadlineMs, isUrgent, systemMs: env.systemTime(), tag: settle };
+      return createChange(request.key, changeOf(request), settings);
+    }
   }
 }
 

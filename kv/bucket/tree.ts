@@ -10,13 +10,12 @@ import { ProposerServer } from './proposer/proposer-server.ts';
 const RESTARTS = { strategy: 'oneForOne', intensity: 5, periodMs: 5000 } as const;
 
 /** The tree of a bucket whose members are nodes. */
-export function memberTree(shared: BucketContext, more: readonly ChildSpec[]): SupervisorInit {
+export function memberTree(shared: BucketContext): SupervisorInit {
   const { bucket } = shared;
   const children: ChildSpec[] = [
     { id: 'learner', start: (self) => LearnerServer.startLink(shared, { self, name: learnerName(bucket) }) },
     { id: 'acceptor', start: (self) => AcceptorServer.startLink(shared, { self, name: acceptorName(bucket) }) },
     { id: 'proposer', start: (self) => ProposerServer.startLink(shared, { self, name: proposerName(bucket) }) },
-    ...more,
   ];
   return { ...RESTARTS, children };
 }

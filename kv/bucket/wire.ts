@@ -29,8 +29,6 @@ import {
   readCount,
   readFlag,
   readLifetime,
-  readList,
-  readObservation,
   readText,
   roundMaxOf,
   writeBallot,
@@ -38,8 +36,6 @@ import {
   writeCount,
   writeFlag,
   writeLifetime,
-  writeList,
-  writeObservation,
   writeText,
 } from '../storage/fields.ts';
 import { assertCell } from '../storage/storable.ts';
@@ -265,7 +261,7 @@ export function pushReply(writer: TermWriter, message: RegisterReply): void {
   writeCount(writer, message.ballot.round);
   if (message.kind === 'promise') {
     writeHolding(writer, message);
-    writeList(writer, message.seen, writeObservation);
+    writeBallot(writer, message.seen ?? ZERO);
   } else if (message.kind === 'state') writeHolding(writer, message);
   else if (message.kind === 'nack') {
     writeBallot(writer, message.promised);
@@ -308,7 +304,7 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
       return { kind: 'taken', from, epoch, ballot, clock };
     case PROMISE: {
       const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
-      const seen = readList(reader, readObservation);
+      const observed = readBallot(reader);
       return {
         kind: 'promise',
         from,
@@ -321,7 +317,7 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
         chosen,
         acceptedEpoch,
         floorBefore,
-        seen,
+        seen: isZero(observed) ? null : observed,
       };
     }
     case ACCEPTED:

@@ -60,8 +60,8 @@ const isAnyDown = isDown();
 export interface ClusterArgs {
   readonly options: CheckedClusterOptions;
   readonly storage: StorageKind;
-  /** How long a lock holder may continue after its last heartbeat. */
-  readonly takeoverMs: number;
+  /** How long a lock holder may continue after its last lease renewal. */
+  readonly leaseMs: number;
   /** The buckets that are started together with the service. */
   readonly buckets: readonly string[];
 }
@@ -99,7 +99,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #revision = 0;
   #adopted: readonly unknown[] = [];
 
-  protected override async begin({ options, storage, takeoverMs, buckets }: ClusterArgs): Promise<InitResult<null>> {
+  protected override async begin({ options, storage, leaseMs, buckets }: ClusterArgs): Promise<InitResult<null>> {
     const { self } = this;
     const { scheduler } = innerOf(self);
     const env = (this.#env = scheduler.env);
@@ -123,7 +123,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     // Without other members there is nothing to serve from, and nothing to copy from.
     if (failure !== null && (replica.saved.config?.members.length ?? 1) === 1) throw failure;
     this.#statusLog = new StatusLog(env.now());
-    this.#state = createState({ ...options, takeoverMs, buckets }, replica.saved, env.systemTime(), this.#context());
+    this.#state = createState({ ...options, leaseMs, buckets }, replica.saved, env.systemTime(), this.#context());
     if (failure !== null) await this.#step(this.#trouble(failure));
     await this.#tick();
     return Next.ok(null);

@@ -156,7 +156,7 @@ function survey(state: State, context: Context): void {
     nodes: state.nodes,
     join: state.join.filter((name) => name !== own.name),
     discoveryMs: awaitsAnswers(state) ? DISCOVERY_MS : 0,
-    takeoverMs: state.settings.takeoverMs,
+    leaseMs: state.settings.leaseMs,
     destroy: bucketToDestroy(state, request) ?? expiredBucket(state),
   });
 }

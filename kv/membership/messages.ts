@@ -10,7 +10,7 @@ import { malformed } from '../storage/fields.ts';
 import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
 
 /** The version of all messages of the store. Nodes with different versions refuse each other. */
-export const PROTOCOL_VERSION = 7;
+export const PROTOCOL_VERSION = 8;
 
 /** Why a node cannot use its tables. With `damaged` it can still vote on configurations, and start over. */
 export interface Trouble {

@@ -26,8 +26,8 @@ export interface Facts {
   readonly join: readonly NodeName[];
   /** How long this node should wait for nodes that it has not heard from yet. */
   readonly discoveryMs: number;
-  /** How long a lock holder may continue after its last heartbeat. */
-  readonly takeoverMs: number;
+  /** How long a lock holder may continue after its last lease renewal. */
+  readonly leaseMs: number;
   /** A bucket whose keys this node wants to delete. */
   readonly destroy: string | null;
 }
@@ -120,7 +120,7 @@ function planBootstrap(facts: Facts): Plan {
 }
 
 /** No step is taken until the current configuration has enough complete members. */
-function planRecovery(roster: Roster, { takeoverMs }: Facts): Plan {
+function planRecovery(roster: Roster, { leaseMs }: Facts): Plan {
   const { config, electorate } = roster;
   const behind = roster.nodesThatAre('behind');
   if (behind.length > 0 && selectSources(config, roster.healthy) !== null) return blocked('catching_up', behind);
@@ -135,9 +135,9 @@ function planRecovery(roster: Roster, { takeoverMs }: Facts): Plan {
   absent.push(...former.filter((member) => isAbsent(member) && !hasMember(config, member.id)));
   if (absent.length > 0) return blocked('state_unavailable', absent);
   if (config.storage === 'memory' && electorate.every(({ syncedEpoch }) => syncedEpoch === 0)) {
-    // The locks are forgotten, so their holders must have stopped first (10.11).
+    // The locks are forgotten, so their holders must have stopped first (10.8).
     const step = { kind: 'restart', members: electorate.map(memberOf) } as const;
-    return { ...propose(step, electorate[0] as NodeStatus), delayMs: takeoverMs };
+    return { ...propose(step, electorate[0] as NodeStatus), delayMs: leaseMs };
   }
   return blocked('state_lost', roster.nodesThatAre('lost', 'behind'));
 }

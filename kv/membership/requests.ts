@@ -106,7 +106,7 @@ function destroyOutcome({ proposed }: State, roster: Roster, bucket: string, sin
   return nodes.length > 0 ? refusal('bucket_running', { bucket, nodes }) : PENDING;
 }
 
-/** This node takes the step alone. It waits first, so that lock holders on partitioned nodes have stopped (10.11). */
+/** This node takes the step alone. It waits first, so that lock holders on partitioned nodes have stopped (10.8). */
 function forceOutcome(
   state: State,
   open: OpenRequest,
@@ -118,7 +118,7 @@ function forceOutcome(
   if (open.progress === String(roster.config.resetEpoch)) return null;
   const members = roster.nodes.filter((node) => request.members.includes(node.name) && !isGuest(node));
   const refused = forceRefusal(state, roster, request, members);
-  if (refused !== null || context.nowMs < open.sinceMs + state.settings.takeoverMs) return refused ?? PENDING;
+  if (refused !== null || context.nowMs < open.sinceMs + state.settings.leaseMs) return refused ?? PENDING;
   const config = forcedConfig(roster.config, members.sort(byName).map(memberOf), context.random());
   open.progress = String(config.epoch);
   learn(state, withStorageOf(config, members), context);

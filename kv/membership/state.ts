@@ -17,8 +17,8 @@ export interface Settings extends Pick<
   readonly listensFirst?: boolean | undefined;
   readonly takesAnySize?: boolean | undefined;
   readonly replaceAfterMs: number;
-  /** How long a lock holder may continue after its last heartbeat. */
-  readonly takeoverMs: number;
+  /** How long a lock holder may continue after its last lease renewal. */
+  readonly leaseMs: number;
   /** The buckets that the node was started with. */
   readonly buckets: readonly string[];
 }

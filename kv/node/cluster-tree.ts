@@ -153,7 +153,7 @@ function startTree(self: Self, starter: Pid, { options, storage, buckets, locks 
   const { env } = innerOf(self).scheduler;
   // A node without locks is still a member for the locks of other nodes.
   const { takeoverMs } = locks ?? LOCK_TIMES;
-  const args = { options, storage, takeoverMs, buckets: buckets.map(({ bucket }) => bucket) };
+  const args = { options, storage, leaseMs: takeoverMs, buckets: buckets.map(({ bucket }) => bucket) };
   const start = (supervisor: Self): Promise<Pid> => {
     markInternal(supervisor);
     supervisor.send(starter, supervisor.pid);

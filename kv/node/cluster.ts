@@ -189,7 +189,7 @@ export const Cluster: {
     const start = (self: Self): Promise<Pid> => {
       const checked = checkClusterOptions(self.node, options);
       const storage = checked.dataDir === null ? 'memory' : 'disk';
-      const args = { options: checked, storage, takeoverMs: LOCK_TIMES.takeoverMs, buckets: [] } as const;
+      const args = { options: checked, storage, leaseMs: LOCK_TIMES.takeoverMs, buckets: [] } as const;
       return EmbeddedCluster.startLink(args, { self, thread: 'system' });
     };
     return { id: CLUSTER.name, start, shutdown: SHUTDOWN_MS };

@@ -2,8 +2,8 @@
 import { describeValue } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import { decodeKey, encodeKey, invalid, type Checked } from '../key.ts';
-import { isToken } from '../paxos/ballot.ts';
 import type { Guard } from '../paxos/messages.ts';
+import { isCount } from '../server/shape.ts';
 
 export type HoldState =
   /** Nobody else has it. */
@@ -18,10 +18,10 @@ export type HoldState =
 export interface HeldLock {
   readonly key: unknown;
   /**
-   * The fencing token: 42 hexadecimal digits that grow, compared as strings, each time that the lock of this key is
-   * granted. Whoever writes somewhere with it can refuse those with a lower one.
+   * The fencing token: a safe integer that increases each time this lock is granted. A resource that remembers the
+   * highest token can refuse writes with a lower one.
    */
-  readonly token: string;
+  readonly token: number;
   /** Nobody else holds the lock at the same time. Only such a hold can guard writes (`holding`). */
   readonly isExclusive: boolean;
   readonly state: HoldState;
@@ -54,8 +54,8 @@ export interface UnderLock {
 export function readHolding(holding: HeldLock | undefined): Checked<Guard | null> {
   if (holding === undefined) return { ok: true, value: null };
   const path = 'options.holding';
-  if (typeof holding !== 'object' || holding === null || !isToken(holding.token))
-    return invalid(path, 'holding must be the hold of a lock, as Paxtor.lock and Paxtor.withLock give it');
+  if (typeof holding !== 'object' || holding === null || !isCount(holding.token))
+    return invalid(path, 'holding must be the hold of a lock, from withLock or Paxtor.lock');
   if (!holding.isExclusive)
     return invalid(path, 'holding must be an exclusive lock: the holders of a shared one would shut each other out');
   const lock = encodeKey(holding.key);
@@ -74,7 +74,7 @@ export function fenced(known: Guard | undefined, given: Guard | null): StoreErro
   const nameOf = (guard: Guard | null | undefined): string => (guard ? describeValue(decodeKey(guard.lock)) : 'nobody');
   const text =
     known?.lock === given?.lock
-      ? `a later holder of the lock ${nameOf(known)} has written the key or fenced it: this one has lost the lock, or its cluster was founded anew`
+      ? `a later holder of the lock ${nameOf(known)} has written the key or fenced it, so this holder has lost the lock`
       : `the key is guarded by the lock ${nameOf(known)}, not by ${nameOf(given)}: hold.fence(key) changes that`;
   return new StoreError('fenced', 'not-applied', text, { details: { token: known?.token, held: given?.token } });
 }

@@ -5,8 +5,7 @@
  */
 import { noQuorum, unkept, unknownOutcome, StoreError, type StoreErrorCode } from '../errors.ts';
 import type { Invalid } from '../key.ts';
-import { tokenOf, ZERO } from '../paxos/ballot.ts';
-import { newestChange } from '../paxos/change.ts';
+import { versionOf } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import type { Cell } from '../paxos/messages.ts';
 
@@ -14,11 +13,10 @@ export interface Found<T = unknown> {
   readonly ok: true;
   readonly value: T;
   /**
-   * The fencing token: 42 hexadecimal digits that grow, compared as strings, with every change of the key, also after
-   * it was gone. It is there to be read, and does not show when a result is printed or compared: nobody can know it
-   * before.
+   * The version of the key, which serves as a fencing token: a safe integer that increases with every write, also
+   * after the key was deleted. The property is not enumerable, so it is left out when a result is printed or compared.
    */
-  readonly token: string;
+  readonly token: number;
 }
 
 /** What was asked about is not there. */
@@ -60,8 +58,6 @@ export function isDone(outcome: Outcome | { readonly kind: 'unkept' }): outcome 
 }
 
 export const NOT_FOUND: NotFound = { ok: false, error: 'not_found', outcome: 'not-applied' };
-/** Of what is not there: below every token. */
-export const NO_TOKEN: string = tokenOf(ZERO);
 
 /** The plain style: errors are thrown. */
 export function plain<T>(answer: Style<T>['answer']): Style<T> {
@@ -80,8 +76,7 @@ export function toFailed(error: StoreError, isNoQuorumThrown: boolean): Failed {
 }
 
 export function found<T>(value: T, cell: Cell | null): Found<T> {
-  const token = cell === null ? NO_TOKEN : tokenOf(newestChange(cell));
-  return Object.defineProperty({ ok: true, value } as Found<T>, 'token', { value: token });
+  return Object.defineProperty({ ok: true, value } as Found<T>, 'token', { value: versionOf(cell) });
 }
 
 /** The error of an operation that was not answered. */

@@ -11,7 +11,7 @@
  *   (lifetimes.ts). Something that has ended already is reported at once.
  */
 import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
-import { hasLife, NOTHING_HELD } from './change.ts';
+import { NOTHING_HELD } from './change.ts';
 import { PlainEntries, type Entries } from './entries.ts';
 import type {
   Accept,
@@ -24,7 +24,6 @@ import type {
   Forget,
   Key,
   Member,
-  Observation,
   Prepare,
   Read,
   RegisterReply,
@@ -63,8 +62,6 @@ export type AcceptorEffect =
   | { readonly kind: 'forgotten'; readonly key: Key }
   /** Ask this node's proposer to erase the key if it still has that lifetime, after the delay of lifetimes.ts. */
   | { readonly kind: 'eraseSoon'; readonly key: Key; readonly life: Ballot };
-
-const NOTHING_SEEN: readonly Observation[] = [];
 
 /** A blank acceptor: it knows no configuration and does not vote before it has adopted one. */
 export function createAcceptor(me: Member, isDurable: boolean, keys: Entries = new PlainEntries()): Acceptor {
@@ -239,7 +236,7 @@ function createEntry(acceptor: Acceptor, promised: Ballot, at: Ballot, fast: boo
     chosen: false,
     acceptedEpoch: cell === null ? 0 : acceptor.epoch,
     floorBefore: acceptor.floor,
-    seen: NOTHING_SEEN,
+    seen: null,
   };
 }
 
@@ -250,19 +247,10 @@ function take(acceptor: Acceptor, entry: Entry, promised: Ballot, acceptedAt: Ba
   entry.cell = cell;
   entry.chosen = false;
   entry.acceptedEpoch = acceptor.epoch;
-  if (entry.seen.length > 0 && cell.live) entry.seen = entry.seen.filter((o) => isOfUse(o, cell));
+  // The observation of an earlier lifetime is no longer needed. If that lifetime comes back, it is watched again.
+  if (entry.seen !== null && cell.live && isLower(entry.seen, cell.bind?.life ?? cell.created)) entry.seen = null;
 }
 
-/**
- * Observations against earlier lifetimes serve nobody once a later one is here; should the earlier one come back, it is
- * watched again and what ended has still ended.
- */
-function isOfUse({ life }: Observation, cell: Cell): boolean {
-  if (cell.bind?.tickets !== undefined) return hasLife(cell, life);
-  return !isLower(life, cell.bind?.life ?? cell.created);
-}
-
-/** Not of the tickets' lives: one that stays says nothing of those that came after it. */
 function watch(key: Key, before: Cell | null, cell: Cell, effects: AcceptorEffect[]): void {
   const [life, now] = [before?.bind?.life, cell.bind?.life];
   if (life === now || (life !== undefined && now !== undefined && sameBallot(life, now))) return;

@@ -177,7 +177,7 @@ function promisesOf({ promises, okCount, fastCell, ballot: b }: Operation): read
     chosen: false,
     acceptedEpoch: b.epoch,
     floorBefore: ZERO,
-    seen: [],
+    seen: null,
   };
   return [...promises, ...new Array<Report>(okCount).fill(taken)];
 }

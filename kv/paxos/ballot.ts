@@ -37,29 +37,6 @@ export function floorAbove(b: Ballot): Ballot {
   return { epoch: b.epoch, round: b.round + 1, proposer: 0 };
 }
 
-/** The parts that the last tokens had: most of them come from one proposer, in rounds that follow each other. */
-const last = { epoch: -1, high: -1, head: '', proposer: -1, tail: '' };
-const BYTES: readonly string[] = Array.from({ length: 256 }, (_, byte) => hex(byte, 2));
-
-/**
- * Fencing token: epoch, round and proposer with 14 hexadecimal digits each, so that texts compare as the ballots do.
- */
-export function tokenOf({ epoch, round, proposer }: Ballot): string {
-  const high = Math.floor(round / 256);
-  if (epoch !== last.epoch || high !== last.high)
-    Object.assign(last, { epoch, high, head: hex(epoch) + hex(high, 12) });
-  if (proposer !== last.proposer) Object.assign(last, { proposer, tail: hex(proposer) });
-  return last.head + (BYTES[round % 256] as string) + last.tail;
-}
-
-export function isToken(value: unknown): value is string {
-  return typeof value === 'string' && /^[0-9a-f]{42}$/.test(value);
-}
-
-function hex(part: number, digits = 14): string {
-  return part.toString(16).padStart(digits, '0');
-}
-
 /** One short line for logs and traces: `epoch.round.proposer`. */
 export function describeBallot(b: Ballot): string {
   return isZero(b) ? '-' : `${b.epoch}.${b.round}.${b.proposer.toString(36)}`;

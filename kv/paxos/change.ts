@@ -6,7 +6,6 @@
  * operation, must not throw, and must not keep or change the cell.
  */
 import { isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
-import { indexOfLife } from './lives.ts';
 import type { Ballot, Bind, Cell, Guard, Holding, Lifetime } from './messages.ts';
 
 /** How many ballots of changes a cell remembers. Fewer is safe too: more retries end in `unknown`. */
@@ -82,11 +81,9 @@ export function isForgettable(cell: Cell | null): boolean {
   return cell === null || (!cell.live && cell.bind === null);
 }
 
-/** Is that a lifetime that the cell has now? */
+/** Whether the cell has that lifetime now. */
 export function hasLife(cell: Cell | null, life: Ballot): boolean {
-  if (cell === null || cell.bind === null) return false;
-  const { life: own, tickets } = cell.bind;
-  return sameBallot(own, life) || (tickets !== undefined && indexOfLife(tickets, life) >= 0);
+  return cell !== null && cell.bind !== null && sameBallot(cell.bind.life, life);
 }
 
 /** What a write asks of the present cell: that its newest change is that one, that nothing is there, or nothing. */
@@ -147,6 +144,11 @@ export function newestChange(cell: Cell | null): Ballot {
   return cell === null ? ZERO : (historyOf(cell)[0] ?? ZERO);
 }
 
+/** The version of a cell, which is also its fencing token (1.4). It is 0 if the key was never written. */
+export function versionOf(cell: Cell | null): number {
+  return newestChange(cell).round;
+}
+
 const NO_HISTORY: readonly Ballot[] = [];
 
 /** Ballots of the newest changes of a cell, newest first. */
@@ -160,9 +162,8 @@ function bindAt(given: Bind | Lifetime | null, b: Ballot): Bind | null {
 }
 
 /** Spelt out: on Node 20 a spread with a further field behind it takes as long as a whole vote. */
-export function withLife({ pid, node, key, until, anchor, tickets }: Lifetime, life: Ballot): Bind {
-  if (anchor !== undefined) return { pid, node, key, until, anchor, life };
-  return tickets === undefined ? { pid, node, key, until, life } : { pid, node, key, until, tickets, life };
+export function withLife({ pid, node, key, until, anchor }: Lifetime, life: Ballot): Bind {
+  return anchor === undefined ? { pid, node, key, until, life } : { pid, node, key, until, anchor, life };
 }
 
 /** The cell that a draft becomes when it is proposed at `b`, and at that system time, over `before`. */

@@ -4,9 +4,7 @@
  */
 import { isLower, sameBallot } from './ballot.ts';
 import { EMPTY, hasLife, historyOf, isForgettable, makeCell, mayHaveDropped } from './change.ts';
-import { indexOfLife } from './lives.ts';
 import { choice, knownChosen, quorumSize } from './quorum.ts';
-import { draftOf, releaseStep, ticketsOf } from './tickets.ts';
 import type { Change } from './change.ts';
 import type { Choice } from './quorum.ts';
 import type { Ballot, Cell, Config, Report } from './messages.ts';
@@ -77,22 +75,15 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
     if (isSettled || (cell === null && clear)) return { kind: 'done', outcome };
     return { kind: 'write', cell: cell ?? EMPTY, own: false, outcome };
   }
-  let { draft } = changed;
-  if (operation.kind === 'erase') {
-    const isOver = (life: Ballot | null): boolean => countObservations(life, replies) >= quorumSize(config.size);
-    const hasEvidence = isOver(operation.life) || ticketsOf(cell).some(({ life }) => isOver(life));
-    if (!hasEvidence) return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
-    // all tickets that have ended go at once: a node that is lost may have had hundreds of them
-    if (ticketsOf(cell).length > 0)
-      draft = draftOf(releaseStep(({ life }) => isOver(life), operation.systemMs ?? 0)(ticketsOf(cell), b));
-  }
-  const next = makeCell(draft, cell, b, operation.systemMs);
+  if (operation.kind === 'erase' && countObservations(operation.life, replies) < quorumSize(config.size))
+    return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
+  const next = makeCell(changed.draft, cell, b, operation.systemMs);
   return { kind: 'write', cell: next, own: true, outcome: { kind: 'ok', result: changed.result, cell: next } };
 }
 
 /** How many of the repliers observed themselves that the lifetime has ended. */
 export function countObservations(life: Ballot | null, replies: readonly Report[]): number {
-  return life === null ? 0 : replies.filter(({ seen }) => indexOfLife(seen, life) >= 0).length;
+  return life === null ? 0 : replies.filter(({ seen }) => seen !== null && sameBallot(seen, life)).length;
 }
 
 /** Nothing of ours can still win: no offer was made, or a classic acceptance above all of them was. */

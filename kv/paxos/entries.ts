@@ -57,7 +57,7 @@ export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<rea
 
 /** Live or remembered for its guard, known to be chosen, and nothing was observed against it. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
-  return chosen && seen.length === 0 && !isForgettable(cell);
+  return chosen && seen === null && !isForgettable(cell);
 }
 
 /** Ballots and flags. */

@@ -1,5 +1,5 @@
 /**
- * Guards (PROTOCOL.md, 10.10): a key remembers the lock under which it was written, with the highest token, and refuses
+ * Guards (PROTOCOL.md, 10.7): a key remembers the lock under which it was written, with the highest token, and refuses
  * what comes with a lower one. So a holder that wakes up late cannot overwrite what the next one wrote, whatever the
  * clocks did.
  */

@@ -6,25 +6,22 @@
 import { isLower, sameBallot } from './ballot.ts';
 import { hasLife } from './change.ts';
 import { hashText } from './hash.ts';
-import { indexOfLife } from './lives.ts';
 import type { Acceptor, AcceptorEffect } from './acceptor.ts';
 import type { Ballot, Config, Entry, Key } from './messages.ts';
 
 /** One rank's share of the delay before an erase, so that one member usually does it for all. */
 export const ERASE_RANK_MS = 20;
 
-/** Files the observation that these lifetimes or tickets have ended. Those that the key has not are ignored. */
-export function observe(acceptor: Acceptor, key: Key, lives: readonly Ballot[], effects: AcceptorEffect[]): void {
+/** Records the observation that a lifetime has ended, unless the key has another lifetime by now. */
+export function observe(acceptor: Acceptor, key: Key, life: Ballot, effects: AcceptorEffect[]): void {
   const entry = acceptor.keys.get(key);
-  if (entry === undefined) return;
-  const ended = lives.filter((life) => hasLife(entry.cell, life));
-  const news = ended.filter((life) => indexOfLife(entry.seen, life) < 0);
-  if (news.length > 0) entry.seen = [...entry.seen, ...news.map((life) => ({ life }))];
-  for (const life of ended) effects.push({ kind: 'eraseSoon', key, life });
+  if (entry === undefined || !hasLife(entry.cell, life)) return;
+  entry.seen = life;
+  effects.push({ kind: 'eraseSoon', key, life });
 }
 
 /**
- * Withdraws this acceptor's observations, so that it judges those lifetimes again (PROTOCOL.md, 5.1 and 10.13).
+ * Withdraws this acceptor's observations, so that it judges those lifetimes again (PROTOCOL.md, 5.1).
  * Otherwise a minority that saw a lifetime end could become a quorum when the cluster shrinks. The loss of a node
  * without an anchor stays, because it cannot be observed a second time.
  */
@@ -33,9 +30,9 @@ export function withdrawObservations({ keys }: Acceptor): void {
   for (let rest = keys.unsettled(), next = rest.next(); next.done !== true; next = rest.next()) {
     const [key, { seen, cell }] = next.value;
     const isRepeatable = cell?.bind?.node == null || cell.bind.anchor !== undefined;
-    if (seen.length > 0 && isRepeatable) observed.push(key);
+    if (seen !== null && isRepeatable) observed.push(key);
   }
-  for (const key of observed) (keys.get(key) as Entry).seen = [];
+  for (const key of observed) (keys.get(key) as Entry).seen = null;
 }
 
 /**

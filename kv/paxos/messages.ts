@@ -37,30 +37,6 @@ export interface Lifetime {
   readonly until: number | null;
   /** A process that lives as long as `node` does: by it members that were down too tell that it was started again. */
   readonly anchor?: Pid;
-  /** The queue of a lock: each is a lifetime of its own, and the key ends with the last one. */
-  readonly tickets?: readonly Ticket[];
-}
-
-/** One who holds a lock or waits for it. */
-export interface Ticket {
-  /** The ballot of the change that queued it names it, as it names any lifetime. */
-  readonly life: Ballot;
-  /** The ticket ends with this process. */
-  readonly pid: Pid;
-  /** The lock server that queued it. No other knows of it, so only the beats of this one keep it. */
-  readonly server: Pid;
-  /** Which of the process's tickets it is; nobody can guess it. */
-  readonly id: number;
-  /** Among how many holders it bears to be, itself included: 1 is exclusive. */
-  readonly permits: number;
-  /** How long its server must not have been heard before it is taken for lost. */
-  readonly takeoverMs: number;
-  /** It is lost as soon as the connection is: who works under it has its token checked. */
-  readonly isFenced: boolean;
-  /** System time, to be shown: since when it waits, or has the lock. */
-  readonly sinceMs: number;
-  /** The ballot of the change that granted the lock, its fencing token; null while it waits. */
-  readonly token: Ballot | null;
 }
 
 /**
@@ -75,8 +51,8 @@ export interface Bind extends Lifetime {
 export interface Guard {
   /** The key of the lock. */
   readonly lock: Key;
-  /** The highest token that it was written with: texts that compare as the ballots do (`tokenOf`). */
-  readonly token: string;
+  /** The highest fencing token that the key was written with. */
+  readonly token: number;
 }
 
 export interface Cell {
@@ -85,7 +61,7 @@ export interface Cell {
   readonly once: boolean;
   /** Opaque here. In the store it is an encoded term, one character per byte (`encodeValue`), or null for nothing. */
   readonly value: unknown;
-  /** The ballot that created this incarnation: its identity and fencing token. ZERO in tombstones. */
+  /** The ballot that created this incarnation, which identifies it. ZERO in tombstones. */
   readonly created: Ballot;
   /** In a tombstone: how long it has to be remembered, null when it can be forgotten. */
   readonly bind: Bind | null;
@@ -101,11 +77,6 @@ export interface Cell {
   readonly guard?: Guard;
 }
 
-/** An acceptor's own observation: the lifetime or the ticket that began at the ballot `life` has ended. */
-export interface Observation {
-  readonly life: Ballot;
-}
-
 /** What an acceptor keeps for a key. `acceptedAt` is ZERO when it has only promised. */
 export interface Entry {
   promised: Ballot;
@@ -118,7 +89,8 @@ export interface Entry {
   acceptedEpoch: number;
   /** The acceptor's floor when it last went from knowing nothing about the key to knowing something. */
   floorBefore: Ballot;
-  seen: readonly Observation[];
+  /** The last lifetime of this key whose end the member has observed itself (5.1). */
+  seen: Ballot | null;
 }
 
 /** A data directory, and the name of the node that has it open. */
@@ -207,9 +179,9 @@ export interface Holding {
   readonly floorBefore: Ballot;
 }
 
-/** What a member holds for a key, and its own observations against it. */
+/** What a member holds for a key, and its own observation. */
 export interface Report extends Holding {
-  readonly seen: readonly Observation[];
+  readonly seen: Ballot | null;
 }
 
 export interface Promised extends Answering, Report {

@@ -24,6 +24,8 @@ export interface Operation {
   readonly deadlineMs: number;
   /** A read that skips the plain read and runs a classic attempt at once. */
   readonly startsClassic: boolean;
+  /** The operation does not wait in the proposer's backlog. */
+  readonly isUrgent: boolean;
   /** System time when it was asked for: what it ends keeps its guard for a time from then. */
   readonly systemMs: number;
   /** The shell's own: who waits for the answer. */
@@ -70,6 +72,7 @@ export interface Operation {
 export interface OperationSettings {
   readonly deadlineMs?: number;
   readonly startsClassic?: boolean;
+  readonly isUrgent?: boolean | undefined;
   /** Of whatever may end a key that has a guard. */
   readonly systemMs?: number;
   readonly tag?: unknown;
@@ -128,6 +131,7 @@ function createOperation(
     life,
     deadlineMs: settings.deadlineMs ?? Infinity,
     startsClassic: settings.startsClassic ?? false,
+    isUrgent: settings.isUrgent ?? false,
     systemMs: settings.systemMs ?? 0,
     tag: settings.tag,
     phase: 'new',

@@ -148,7 +148,7 @@ function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[
     chosen: held.some((one) => one.chosen && one.fast === fast && sameBallot(one.acceptedAt, acceptedAt)),
     acceptedEpoch: 0,
     floorBefore,
-    seen: [],
+    seen: null,
   };
 }
 

@@ -34,12 +34,10 @@ export async function writeCheckpoint(
   }
 }
 
-function* batchesOf({ info, acceptor, doubts }: Table, logBytes: () => number): Generator<Uint8Array> {
+function* batchesOf({ info, acceptor }: Table, logBytes: () => number): Generator<Uint8Array> {
   const records = new RecordWriter();
   records.create(info);
   records.record(info.id, { kind: 'floor', floor: acceptor.floor, clock: acceptor.clock });
-  for (const [node, { lives }] of doubts)
-    for (const life of lives) records.record(info.id, { kind: 'doubt', node, life });
   let loggedBefore = logBytes();
   for (const cursor = acceptor.keys.snapshot(); cursor.advance();) {
     records.entryAt(info.id, cursor);

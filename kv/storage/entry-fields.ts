@@ -3,22 +3,18 @@
  */
 import { TermWriter } from '../../runtime/internal.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
-import type { Ballot, Entry, Holding, KeyedEntry, Observation } from '../paxos/messages.ts';
+import type { Ballot, Entry, Holding, KeyedEntry } from '../paxos/messages.ts';
 import {
   FieldReader,
   malformed,
   readBallot,
   readCell,
   readCount,
-  readList,
-  readObservation,
   readRest,
   readText,
   writeBallot,
   writeCell,
   writeCount,
-  writeList,
-  writeObservation,
   writeText,
 } from './fields.ts';
 
@@ -66,8 +62,6 @@ function writeStanding(writer: TermWriter, entry: Standing): void {
   writeHolding(writer, entry);
 }
 
-const NOTHING_SEEN: readonly Observation[] = [];
-
 export function readEntry(reader: FieldReader): KeyedEntry {
   const key = readText(reader);
   return [key, readStanding(reader)];
@@ -81,25 +75,25 @@ export function readEntries(reader: FieldReader): KeyedEntry[] {
 const packing: TermWriter = new TermWriter(4096);
 
 /**
- * An entry in as little room as there is: as behind its key in a snapshot, and then its observations if it has any.
+ * An entry in as little room as there is: as behind its key in a snapshot, and then its observation if it has one.
  * The bytes are there until the next call.
  */
 export function packEntry(entry: Entry): TermWriter {
   packing.position = 0;
   writeStanding(packing, entry);
-  if (entry.seen.length > 0) writeList(packing, entry.seen, writeObservation);
+  if (entry.seen !== null) writeBallot(packing, entry.seen);
   return packing;
 }
 
 export function unpackEntry(bytes: Uint8Array, start: number, end: number): Entry {
   const reader = FieldReader.again(bytes, start, end);
   const entry = readStanding(reader);
-  if (!reader.isAtEnd) entry.seen = readList(reader, readObservation);
+  if (!reader.isAtEnd) entry.seen = readBallot(reader);
   return entry;
 }
 
 function readStanding(reader: FieldReader): Entry {
   const promised = readBallot(reader);
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
-  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen: NOTHING_SEEN };
+  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen: null };
 }

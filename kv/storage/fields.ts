@@ -1,6 +1,6 @@
 /**
  * The parts of the register protocol as bytes: on the way to other members, in snapshots and on disks. Numbers take
- * seven bits a byte, texts (keys, encoded values, tokens) one byte a character.
+ * seven bits a byte, texts (keys, encoded values) one byte a character.
  *
  * Reading is strict, so that nothing malformed reaches a core: nothing is missing, and no round is more than 2^40 above
  * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
@@ -16,9 +16,9 @@ import {
 } from '../../runtime/internal.ts';
 import { isPid, WireError, type Pid } from '../../runtime/index.ts';
 import { VALUE_BYTES_MAX } from '../key.ts';
-import { isToken, isZero, ZERO } from '../paxos/ballot.ts';
+import { isZero, ZERO } from '../paxos/ballot.ts';
 import { HISTORY_MAX, withLife } from '../paxos/change.ts';
-import type { Ballot, Cell, Guard, Lifetime, Observation, Ticket } from '../paxos/messages.ts';
+import type { Ballot, Cell, Guard, Lifetime } from '../paxos/messages.ts';
 
 /** How far above the own clock a round may be. */
 export const ROUNDS_AHEAD_MAX: number = 2 ** 40;
@@ -170,26 +170,7 @@ export function readBallot(reader: FieldReader): Ballot {
   return { epoch, round, proposer };
 }
 
-export function writeList<T>(
-  writer: TermWriter,
-  list: readonly T[],
-  write: (writer: TermWriter, one: T) => void,
-): void {
-  writeCount(writer, list.length);
-  for (const one of list) write(writer, one);
-}
-
-/** Each element takes a byte at least, and far more in memory: they count into what a message may cost. */
-export function readList<T>(reader: FieldReader, read: (reader: FieldReader) => T): T[] {
-  const length = readCount(reader);
-  reader.need(length);
-  reader.spend(KEY_COST * length);
-  const list: T[] = [];
-  for (let i = 0; i < length; i++) list.push(read(reader));
-  return list;
-}
-
-/** A list that ends with the bytes. */
+/** Reads elements until the bytes end. They take far more room in memory, so they count towards a message's cost. */
 export function readRest<T>(reader: FieldReader, read: (reader: FieldReader) => T): T[] {
   const list: T[] = [];
   for (; !reader.isAtEnd; reader.spend(KEY_COST)) list.push(read(reader));
@@ -297,33 +278,27 @@ export function readCellHead(bytes: Uint8Array): Cell {
 
 export function writeGuard(writer: ByteWriter, { lock, token }: Guard): void {
   writeText(writer, lock);
-  writeText(writer, token);
+  writeCount(writer, token);
 }
 
 export function readGuard(reader: TermReader): Guard {
-  const lock = readText(reader);
-  const token = readText(reader);
-  if (!isToken(token)) throw malformed('the token of a guard');
-  return { lock, token };
+  return { lock: readText(reader), token: readCount(reader) };
 }
 
 const PID = 1;
 const NODE = 2;
 const KEY = 4;
 const UNTIL = 8;
-const TICKETS = 16;
-const ANCHOR = 32;
-/** The last two exclude each other. */
-const LIFETIME_BITS = 47;
+const ANCHOR = 16;
+const LIFETIME_BITS = 31;
 
-export function writeLifetime(writer: TermWriter, { pid, node, key, until, anchor, tickets }: Lifetime): void {
+export function writeLifetime(writer: TermWriter, { pid, node, key, until, anchor }: Lifetime): void {
   writer.u8(
     (pid !== null ? PID : 0) |
       (node !== null ? NODE : 0) |
       (key !== null ? KEY : 0) |
       (until !== null ? UNTIL : 0) |
-      (anchor !== undefined ? ANCHOR : 0) |
-      (tickets !== undefined ? TICKETS : 0),
+      (anchor !== undefined ? ANCHOR : 0),
   );
   if (pid !== null) writer.value(pid, 0);
   if (node !== null) writer.value(node, 0);
@@ -333,7 +308,6 @@ export function writeLifetime(writer: TermWriter, { pid, node, key, until, ancho
   }
   if (until !== null) writer.value(until, 0);
   if (anchor !== undefined) writer.value(anchor, 0);
-  if (tickets !== undefined) writeList(writer, tickets, writeTicket);
 }
 
 export function readLifetime(reader: FieldReader): Lifetime {
@@ -347,52 +321,11 @@ export function readLifetime(reader: FieldReader): Lifetime {
   if (until !== null && (typeof until !== 'number' || !Number.isFinite(until)))
     throw malformed('the time of a lifetime');
   if ((bits & ANCHOR) !== 0) return { pid, node, key, until, anchor: readPid(reader) };
-  if ((bits & TICKETS) === 0) return { pid, node, key, until };
-  return { pid, node, key, until, tickets: readList(reader, readTicket) };
+  return { pid, node, key, until };
 }
 
 function readPid(reader: TermReader): Pid {
   const pid = reader.term();
   if (!isPid(pid)) throw malformed('the pid of a lifetime');
   return pid;
-}
-
-/** Tickets on disks of earlier versions name no server: their programs have ended. */
-const TICKET = { fenced: 1, server: 2 } as const;
-
-export function writeTicket(writer: TermWriter, ticket: Ticket): void {
-  const { life, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token } = ticket;
-  writer.value(pid, 0);
-  for (const count of [id, permits, takeoverMs, sinceMs]) writeCount(writer, count);
-  writer.u8(TICKET.server | (isFenced ? TICKET.fenced : 0));
-  writer.value(server, 0);
-  writeBallot(writer, life);
-  writeBallot(writer, token ?? ZERO);
-}
-
-export function readTicket(reader: FieldReader): Ticket {
-  const pid = readPid(reader);
-  const id = readCount(reader);
-  const permits = readCount(reader);
-  const takeoverMs = readCount(reader);
-  const sinceMs = readCount(reader);
-  const flags = reader.u8();
-  if (flags > (TICKET.fenced | TICKET.server)) throw malformed('the flags of a ticket');
-  const isFenced = (flags & TICKET.fenced) !== 0;
-  const server = (flags & TICKET.server) === 0 ? pid : readPid(reader);
-  const life = readBallot(reader);
-  const token = readBallot(reader);
-  return { life, pid, server, id, permits, takeoverMs, isFenced, sinceMs, token: isZero(token) ? null : token };
-}
-
-/** The byte behind the life is not used. */
-export function writeObservation(writer: ByteWriter, { life }: Observation): void {
-  writeBallot(writer, life);
-  writer.u8(0);
-}
-
-export function readObservation(reader: FieldReader): Observation {
-  const life = readBallot(reader);
-  if (reader.u8() !== 0) throw malformed('an observation');
-  return { life };
 }

@@ -4,7 +4,7 @@ import type { Folder } from '../../runtime/index.ts';
 import { storageError } from './error-messages.ts';
 
 /** The version of all files in a data directory. */
-const FORMAT = 3;
+const FORMAT = 4;
 
 /** After a crash, the file has either its old or its new content. */
 export async function writeJson(folder: Folder, name: string, value: unknown): Promise<void> {

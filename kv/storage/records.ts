@@ -25,18 +25,15 @@ const SELECT = 2;
 const ENTRY = 3;
 const FORGOTTEN = 4;
 const CHOSEN = 5;
-const DOUBT = 6;
-const FLOOR = 7;
-const AFTER = 8;
-const END = 9;
+const FLOOR = 6;
+const AFTER = 7;
+const END = 8;
 
 export type TableRecord =
   | StoredRecord
   | { readonly kind: 'floor'; readonly floor: Ballot; readonly clock: number }
   /** It may be lost. It only spares the member from settling every key after a restart. */
-  | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot }
-  /** The member has given up a lock request of that run of a node (PROTOCOL.md, 10.7). */
-  | { readonly kind: 'doubt'; readonly node: string; readonly life: Ballot };
+  | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot };
 
 /** Encodes the records of one batch. */
 export class RecordWriter {
@@ -84,10 +81,6 @@ export class RecordWriter {
         writer.u8(CHOSEN);
         writeText(writer, record.key);
         return writeBallot(writer, record.acceptedAt);
-      case 'doubt':
-        writer.u8(DOUBT);
-        writer.term(record.node);
-        return writeBallot(writer, record.life);
     }
   }
 
@@ -152,8 +145,6 @@ function readTableRecord(kind: number, reader: FieldReader): TableRecord {
       return { kind: 'floor', floor: readBallot(reader), clock: readCount(reader) };
     case CHOSEN:
       return { kind: 'chosen', key: readText(reader), acceptedAt: readBallot(reader) };
-    case DOUBT:
-      return { kind: 'doubt', node: String(reader.term()), life: readBallot(reader) };
     default:
       throw malformed('an unknown record');
   }

@@ -60,7 +60,6 @@ class Recovery implements Replay {
   /** Positions up to which the log is known to have been synced. */
   readonly #synced: LogPosition[] = [];
   #hasEnded = false;
-  #nowMs = 0;
   #pausedAtMs = 0;
 
   constructor(files: TableFiles, me: Member, env: Env, onProgress: () => void) {
@@ -81,7 +80,7 @@ class Recovery implements Replay {
     const table = this.#tables.get(id);
     // The log may still have records of a table that was destroyed before the last checkpoints.
     if (table === undefined) return;
-    table.replay(record, this.#nowMs);
+    table.replay(record);
     this.#dirty.add(table);
   }
 
@@ -129,7 +128,6 @@ class Recovery implements Replay {
     let batches = 0;
     let lastBatch: Uint8Array | null = null;
     const take = async (content: Uint8Array): Promise<void> => {
-      this.#nowMs = this.#env.now();
       readRecords(content, this);
       batches += 1;
       lastBatch = content;

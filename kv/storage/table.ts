@@ -10,13 +10,6 @@ import type { TableInfo } from './files.ts';
 import { KeyTable } from './keys/key-table.ts';
 import type { TableRecord } from './records.ts';
 
-/** The lock requests of one run of a node that this member has given up (PROTOCOL.md, 10.7). */
-export interface Doubts {
-  readonly lives: Ballot[];
-  /** When the last one was added. */
-  atMs: number;
-}
-
 /** An acceptor whose keys are packed. */
 export interface StoredAcceptor extends Acceptor {
   readonly keys: KeyTable;
@@ -25,7 +18,6 @@ export interface StoredAcceptor extends Acceptor {
 export class Table {
   readonly info: TableInfo;
   readonly acceptor: StoredAcceptor;
-  readonly doubts: Map<string, Doubts> = new Map();
   /** It increases whenever the bucket's acceptor process must start over with this table. */
   revision = 0;
   /** The newest checkpoint: its log segment, and `keys.bytes` when it was written. */
@@ -40,7 +32,7 @@ export class Table {
     const { acceptor } = this;
     const { config: before, active, isComplete } = acceptor;
     adopt(acceptor, config, syncedEpoch);
-    // A quorum may be smaller now, so observations must be made again (10.13).
+    // A quorum may be smaller now, so observations must be made again (5.1).
     const mayHaveShrunk = before !== null && (config.size < before.size || config.epoch > before.epoch + 1);
     if (mayHaveShrunk || acceptor.active !== active || acceptor.isComplete !== isComplete) this.revision += 1;
   }
@@ -52,7 +44,7 @@ export class Table {
   }
 
   /** Applies a record that was read from disk. */
-  replay(record: TableRecord, nowMs: number): void {
+  replay(record: TableRecord): void {
     const { acceptor } = this;
     switch (record.kind) {
       case 'entry':
@@ -68,16 +60,7 @@ export class Table {
         if (entry !== undefined && sameBallot(entry.acceptedAt, record.acceptedAt)) entry.chosen = true;
         return;
       }
-      case 'doubt':
-        return this.addDoubt(record.node, record.life, nowMs);
     }
-  }
-
-  addDoubt(node: string, life: Ballot, nowMs: number): void {
-    const doubts = this.doubts.get(node) ?? { lives: [], atMs: nowMs };
-    doubts.lives.push(life);
-    doubts.atMs = nowMs;
-    this.doubts.set(node, doubts);
   }
 
   #raise(floor: Ballot, clock: number): void {

@@ -16,8 +16,7 @@ import { selectsOf } from '../server/selector.ts';
 import { aborted, noBucket, StoreError } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { decodeKey, decodeValue, LARGE_BYTES, valueBytes } from '../key.ts';
-import { tokenOf } from '../paxos/ballot.ts';
-import { newestChange } from '../paxos/change.ts';
+import { newestChange, versionOf } from '../paxos/change.ts';
 import type { Ballot, Cell, Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
 import { runRequest } from '../operations/run-request.ts';
@@ -47,7 +46,7 @@ const READS_AT_ONCE = 8;
 
 export type WatchEvent<T = unknown> =
   /** The key has this value. `token` grows with every change of the key, also after it was gone. */
-  | { readonly kind: 'value'; readonly key: unknown; readonly value: T; readonly token: string }
+  | { readonly kind: 'value'; readonly key: unknown; readonly value: T; readonly token: number }
   /** A lifetime of the key ended, or it was deleted. */
   | { readonly kind: 'erased'; readonly key: unknown }
   /**
@@ -261,7 +260,7 @@ export class Watcher {
 
 function eventOf(key: unknown, told: Told): WatchEvent {
   if (told.kind !== 'value') return { ...told, key };
-  return { kind: 'value', key, value: decodeValue(told.cell.value), token: tokenOf(newestChange(told.cell)) };
+  return { kind: 'value', key, value: decodeValue(told.cell.value), token: versionOf(told.cell) };
 }
 
 /** What ends a watch, as its reader gets it. */

@@ -8,23 +8,21 @@ import type { Self } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
 import { stepAcceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { withdrawObservations } from '../../paxos/lifetimes.ts';
-import type { Ballot, Bind, Cell, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { Ballot, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { Turns } from '../../server/turns.ts';
 import { assertStorable } from '../../storage/storable.ts';
 import type { Storage } from '../../storage/storage.ts';
 import type { StoredAcceptor, Table } from '../../storage/table.ts';
-import { beatenTerm, OBSERVATIONS_MAX, type Beat } from '../beats.ts';
 import type { LocalAcceptor, Needs } from '../context.ts';
 import { replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 import { catchUp } from './catch-up.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { Replies } from './replies.ts';
-import { TicketWatch } from './ticket-watch.ts';
 import { Upkeep } from './upkeep.ts';
 
 const EFFECTS_KEPT = 64;
 
-type Shared = Needs<'bucket' | 'env' | 'sweepTimes' | 'proposer' | 'learner' | 'locks'>;
+type Shared = Needs<'bucket' | 'env' | 'sweepTimes' | 'proposer' | 'learner'>;
 
 export class AcceptorEngine implements LocalAcceptor {
   readonly core: StoredAcceptor;
@@ -36,7 +34,6 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #revision: number;
   readonly #closed: AbortController = new AbortController();
   readonly #lifetimes: LifetimeWatch;
-  readonly #tickets: TicketWatch;
   readonly #turns: Turns;
   readonly #effects: AcceptorEffect[] = [];
   /** How many of the effects have been carried out. Emptying the list each time would allocate it again each time. */
@@ -61,9 +58,8 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#seal = sealOf((core.config as Config).cluster, shared.bucket, core.me);
     this.#turns = new Turns(shared.env, this.#closed.signal, this.#rest);
     const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
-    this.upkeep = new Upkeep(shared, storage, core, (key) => this.#tickets.onGaveUp(key));
+    this.upkeep = new Upkeep(shared, storage, core);
     this.#lifetimes = new LifetimeWatch(shared.env, self, witness, this.upkeep);
-    this.#tickets = new TicketWatch({ env: shared.env, storage, table }, self, witness);
     withdrawObservations(core);
     this.#watchAll();
     this.#rest();
@@ -115,17 +111,6 @@ export class AcceptorEngine implements LocalAcceptor {
     });
   }
 
-  /** The heartbeat of a node that holds or awaits locks. The answer counts only within one epoch (10.8). */
-  onBeat(beat: Beat): void {
-    if (!this.accepts(beat)) return;
-    const { from, ticket, epoch, number, known } = beat;
-    const doubts = this.#tickets.heard(from);
-    if (epoch !== this.core.epoch) return;
-    const lives = doubts.slice(known, known + OBSERVATIONS_MAX);
-    const term = beatenTerm({ ticket, place: this.core.place, epoch, number, count: doubts.length, lives });
-    this.#whenSynced(() => this.#self.send(from, term));
-  }
-
   /** Requests have been dropped, so their values must be fetched later. */
   noteDropped(): void {
     this.#isBehind = true;
@@ -134,7 +119,6 @@ export class AcceptorEngine implements LocalAcceptor {
   /** Repeats the work whose messages may have been lost. */
   sweep(): void {
     this.#lifetimes.sweep(this.#shared.proposer?.core.connected ?? 0);
-    this.#tickets.sweep(this.upkeep);
     this.#rest();
     this.upkeep.sweep();
     if (this.#isBehind && !this.#storage.isOverloaded) this.#catchUp();
@@ -142,13 +126,12 @@ export class AcceptorEngine implements LocalAcceptor {
 
   /** A DOWN or nodedown of something that keys are bound to. */
   onSignal(message: unknown): void {
-    if (this.#tickets.onMessage(message) || this.#lifetimes.onMessage(message)) this.#rest();
+    if (this.#lifetimes.onMessage(message)) this.#rest();
   }
 
   close(): void {
     this.#closed.abort();
     this.#lifetimes.close();
-    this.#tickets.close();
     this.upkeep.close();
   }
 
@@ -170,10 +153,7 @@ export class AcceptorEngine implements LocalAcceptor {
       return this.noteDropped();
     const { learner } = this.#shared;
     if (learner?.isWatched === true) learner.offered(message);
-    if (message.kind === 'prepare') {
-      this.#lifetimes.onPrepare(message.key);
-      this.#tickets.onPrepare(message.key);
-    }
+    if (message.kind === 'prepare') this.#lifetimes.onPrepare(message.key);
     try {
       stepAcceptor(this.core, message, this.#effects);
       this.#carryOut(reply);
@@ -195,12 +175,11 @@ export class AcceptorEngine implements LocalAcceptor {
           reply?.(effect.message);
           break;
         case 'watch':
-          this.#watch(effect.key, effect.cell, effect.before);
+          this.#lifetimes.watch(effect.key, effect.cell.bind, effect.before);
           break;
         case 'learned':
           this.#storage.record(this.#table, { kind: 'chosen', key: effect.key, acceptedAt: effect.acceptedAt });
           this.#shared.learner?.learned(effect.key, effect.cell);
-          this.#shared.locks?.onLearned(effect.key, effect.cell);
           this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'forgotten':
@@ -208,7 +187,7 @@ export class AcceptorEngine implements LocalAcceptor {
           this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'eraseSoon':
-          this.upkeep.eraseSoon(effect.key, effect.life, this.#tickets.knows(effect.key));
+          this.upkeep.eraseSoon(effect.key, effect.life);
           break;
         case 'persist':
           this.#storage.record(this.#table, effect.record);
@@ -222,17 +201,12 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#carried = 0;
   }
 
-  #watch(key: Key, cell: Cell, before: Bind | null): void {
-    if (this.#tickets.knows(key, cell)) this.#tickets.watch(key, cell);
-    else this.#lifetimes.watch(key, cell.bind, before);
-  }
-
   /** Keys that change meanwhile are watched already. */
   #watchAll(): void {
     const { keys } = this.core;
     this.#turns.each(keys.keys(), (key) => {
       const cell = keys.peek(key)?.cell;
-      if (cell?.bind != null) this.#watch(key, cell, cell.bind);
+      if (cell?.bind != null) this.#lifetimes.watch(key, cell.bind, cell.bind);
     });
   }
 }

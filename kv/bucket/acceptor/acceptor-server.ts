@@ -22,7 +22,6 @@ import { StoreServer } from '../../server/store-server.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import { storageAt } from '../../storage/replica.ts';
 import { Attachment } from '../attach.ts';
-import { readBeat } from '../beats.ts';
 import { takePart, type BucketContext } from '../context.ts';
 import { gatherPart, Lister, writePart } from '../listing.ts';
 import { isSelector, type Selector } from '../../server/selector.ts';
@@ -129,9 +128,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     const batch = readRequestTerm(message);
     if (batch !== null) return void (this.#pacer.take(batch) || engine?.noteDropped());
     if (isTagged(message, GO_ON, 2)) return this.#pacer.goOn(message[1] as Atom);
-    const beat = readBeat(message);
-    if (beat !== null) engine?.onBeat(beat);
-    else engine?.onSignal(message);
+    engine?.onSignal(message);
   }
 
   #answer(batch: RequestBatch): RequestBatch | undefined {

@@ -180,7 +180,7 @@ export class LifetimeWatch {
     const { core, effects } = this.#witness;
     if (!hasLife(core.keys.get(key)?.cell ?? null, life)) return;
     this.#over.add(key, life);
-    observe(core, key, [life], effects);
+    observe(core, key, life, effects);
   }
 
   #watchOther(key: Key, life: Ballot, other: Key, created: Ballot): void {

@@ -76,7 +76,7 @@ export class MassEnds {
     if (bind === null || !this.#listsOf(bind).some((keys) => sameBallot(keys.get(key) ?? ZERO, bind.life)))
       return false;
     this.drop(key, bind);
-    observe(this.#core, key, [bind.life], []);
+    observe(this.#core, key, bind.life, []);
     this.#onOver(key, bind.life);
     return true;
   }

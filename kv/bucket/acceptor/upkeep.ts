@@ -14,7 +14,7 @@ import type { Acceptor } from '../../paxos/acceptor.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { eraseDelayMs, rankOf } from '../../paxos/lifetimes.ts';
-import type { Ballot, Entry, Key } from '../../paxos/messages.ts';
+import type { Ballot, Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Storage } from '../../storage/storage.ts';
 import type { LocalUpkeep, Needs } from '../context.ts';
@@ -28,8 +28,6 @@ const FETCH_BYTES = 1 << 20;
 const LOOKS_MAX = 512;
 /** What is due at about the same time is done together. */
 const SLOT_MS = 5;
-/** Somebody waits for a lock whose holder has ended: its erase waits for so small a part of the usual time. */
-const OF_TICKETS = 0.05;
 /** For each that waits the ranks are so much further apart, or all members would get to the same keys together. */
 const ERASE_MS = 0.01;
 const DEADLINE_MS = 5000;
@@ -48,20 +46,17 @@ type Chore =
   /** Others accepted it at that ballot while this member could not. */
   | { readonly kind: 'fetch'; readonly key: Key; readonly acceptedAt: Ballot };
 
-type Shared = Needs<'env' | 'sweepTimes' | 'proposer' | 'locks'>;
+type Shared = Needs<'env' | 'sweepTimes' | 'proposer'>;
 
 export class Upkeep implements LocalUpkeep {
   readonly #shared: Shared;
   readonly #storage: Storage;
   readonly #acceptor: Acceptor;
   readonly #sweep: Sweep;
-  readonly #onGaveUp: (key: Key) => void;
   /** The newest chore for each key that waits for one. */
   readonly #wanted: Map<Key, Chore> = new KeyMap();
   /** Fetches, which no other chore replaces: one that failed leaves a promise, and the sweep wants to collect that. */
   readonly #missing: Map<Key, Chore> = new KeyMap();
-  /** Keys with an erase under way, and the next that is due: the tickets of a lock end faster than erases are done. */
-  readonly #erasing: Map<Key, Chore | null> = new KeyMap();
   /** By the time at which they are due. */
   readonly #slots: Map<number, Chore[]> = new Map();
   #due: Chore[] = [];
@@ -77,9 +72,7 @@ export class Upkeep implements LocalUpkeep {
   #isWorking = false;
   #isClosed = false;
 
-  /** `onGaveUp`: an erase of the key has found too few observations. */
-  constructor(shared: Shared, storage: Storage, acceptor: Acceptor, onGaveUp: (key: Key) => void) {
-    this.#onGaveUp = onGaveUp;
+  constructor(shared: Shared, storage: Storage, acceptor: Acceptor) {
     this.#shared = shared;
     this.#storage = storage;
     this.#acceptor = acceptor;
@@ -102,13 +95,12 @@ export class Upkeep implements LocalUpkeep {
     return this.#wanted.get(key)?.kind === 'erase';
   }
 
-  eraseSoon(key: Key, life: Ballot, isLock: boolean): void {
+  eraseSoon(key: Key, life: Ballot): void {
     if (this.willErase(key)) return;
     const delayMs = this.#rankDelayMs(key);
     const { config, place } = this.#acceptor;
     const apartMs = config === null ? 0 : rankOf(config, place, key) * this.#wanted.size * ERASE_MS;
-    if (isLock) this.#want({ kind: 'erase', key, life }, delayMs * OF_TICKETS + apartMs, 1);
-    else this.#want({ kind: 'erase', key, life }, delayMs + apartMs);
+    this.#want({ kind: 'erase', key, life }, delayMs + apartMs);
   }
 
   /** For one that has waited for its turn elsewhere. */
@@ -157,10 +149,10 @@ export class Upkeep implements LocalUpkeep {
     return kind === 'fetch' ? this.#missing : this.#wanted;
   }
 
-  #want(chore: Chore, delayMs: number, slotMs = SLOT_MS): void {
+  #want(chore: Chore, delayMs: number): void {
     if (this.#isClosed || this.#rivalsOf(chore).get(chore.key)?.kind === chore.kind) return;
     this.#rivalsOf(chore).set(chore.key, chore);
-    const dueMs = Math.ceil((this.#shared.env.now() + delayMs) / slotMs) * slotMs;
+    const dueMs = Math.ceil((this.#shared.env.now() + delayMs) / SLOT_MS) * SLOT_MS;
     const known = this.#slots.get(dueMs);
     if (known === undefined) this.#slots.set(dueMs, [chore]);
     else known.push(chore);
@@ -197,7 +189,6 @@ export class Upkeep implements LocalUpkeep {
       if (chore === undefined) break;
       if (this.#rivalsOf(chore).get(chore.key) !== chore) continue; // another one came
       if (isDue && chore.kind === 'fetch') this.#fetches.push(chore);
-      else if (chore.kind === 'erase' && this.#erasing.has(chore.key)) this.#erasing.set(chore.key, chore);
       else this.#begin(chore);
     }
     this.#isWorking = false;
@@ -215,11 +206,6 @@ export class Upkeep implements LocalUpkeep {
     this.#rivalsOf(chore).delete(chore.key);
     const { proposer } = this.#shared;
     if (!this.#isNeeded(chore)) return;
-    if (chore.kind === 'erase') {
-      const entry = this.#acceptor.keys.get(chore.key) as Entry;
-      chore = { ...chore, life: endedLife(entry, chore.life) ?? chore.life };
-      this.#erasing.set(chore.key, null);
-    }
     if (chore.kind === 'collect' && proposer?.isWhole() !== true) return; // nothing can be forgotten now
     this.#running += 1;
     if (chore.kind === 'fetch') this.#fetching += 1;
@@ -230,16 +216,7 @@ export class Upkeep implements LocalUpkeep {
   #onDone(chore: Chore, settled: Settled): void {
     this.#running -= 1;
     if (chore.kind === 'fetch') this.#onFetched(chore, settled);
-    if (chore.kind === 'erase') this.#onErased(chore.key, settled);
     this.#work();
-  }
-
-  #onErased(key: Key, settled: Settled): void {
-    const next = this.#erasing.get(key) ?? null;
-    this.#erasing.delete(key);
-    if (next !== null) this.#due.push(next);
-    else if (settled.kind === 'gave_up') this.#onGaveUp(key);
-    if (settled.kind === 'ok' && settled.cell !== null) this.#shared.locks?.onErased(key, settled.cell);
   }
 
   #onFetched(chore: Chore, settled: Settled): void {
@@ -266,7 +243,7 @@ export class Upkeep implements LocalUpkeep {
     if (entry === undefined) return false; // forgotten meanwhile
     switch (chore.kind) {
       case 'erase':
-        return endedLife(entry, chore.life) !== null;
+        return hasLife(entry.cell, chore.life);
       case 'collect':
         return sameBallot(entry.acceptedAt, chore.acceptedAt);
       case 'settle':
@@ -275,15 +252,6 @@ export class Upkeep implements LocalUpkeep {
         return true;
     }
   }
-}
-
-/**
- * That one, if the key still has it, else another one that has ended: of a lock's tickets only one waits for its
- * turn.
- */
-function endedLife({ cell, seen }: Entry, life: Ballot): Ballot | null {
-  if (hasLife(cell, life)) return life;
-  return seen.find((one) => hasLife(cell, one.life))?.life ?? null;
 }
 
 function operationOf(chore: Chore, env: Env, tag: Settle): Operation {

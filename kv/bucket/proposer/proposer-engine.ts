@@ -25,7 +25,6 @@ import {
   stepTime,
 } from '../../paxos/proposer.ts';
 import { sameMember } from '../../paxos/quorum.ts';
-import { STEPS_MAX } from '../../paxos/tickets.ts';
 import { Admission, AT_ONCE } from '../admission.ts';
 import type { LocalProposer, Needs } from '../context.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
@@ -34,7 +33,6 @@ import { Batches } from './batches.ts';
 import { ChangeQueue } from './change-queue.ts';
 import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
 import { Forgetting } from './forgetting.ts';
-import { stepTimely } from './late-promises.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { Overtaken } from './overtaken.ts';
 import { hurryRefused, Patience, quietMs } from './patience.ts';
@@ -51,7 +49,7 @@ const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
 
-type Shared = Needs<'bucket' | 'env' | 'acceptor' | 'foreign' | 'locks'>;
+type Shared = Needs<'bucket' | 'env' | 'acceptor' | 'foreign'>;
 
 export class ProposerEngine implements LocalProposer {
   readonly core: Proposer;
@@ -86,7 +84,7 @@ export class ProposerEngine implements LocalProposer {
     this.#self = self;
     const { env } = shared;
     this.#forgetting = new Forgetting(env, (messages) => this.#forget(messages));
-    this.core = createProposer(Math.max(STEPS_MAX, Math.floor(env.random() * 2 ** 53)), this.#patience.limits);
+    this.core = createProposer(Math.max(1, Math.floor(env.random() * 2 ** 53)), this.#patience.limits);
     this.#overtaken = new Overtaken(shared, this.core);
   }
 
@@ -117,7 +115,7 @@ export class ProposerEngine implements LocalProposer {
     stepClock(this.core, batch.clock);
     const take = (reply: RegisterReply): void => {
       this.#patience.onReply(this.core, reply, now);
-      stepTimely(this.core, reply, now, this.#shared.locks?.marginMs ?? 0, this.#effects);
+      stepReply(this.core, reply, now, this.#effects);
       this.#pump();
     };
     readReplies(batch, this.core.running, take, this.#onLate);

@@ -75,7 +75,7 @@ export async function agreedOn(
     const until = Math.min(...heads.map(readUntilText));
     if (chosen === null || (chosen.cell.live && until < Infinity && (await hasEnded(key, until)))) return [];
     const isSure = !isDisputed(chosen, held, config, isAgain);
-    return [[key, { ...NOTHING_HELD, ...chosen, chosen: isSure, promised: ZERO, seen: [] }]];
+    return [[key, { ...NOTHING_HELD, ...chosen, chosen: isSure, promised: ZERO, seen: null }]];
   });
   return writePart({ next: SHARDS, entries: (await Promise.all(entries)).flat() }, null);
 }

@@ -114,5 +114,5 @@ export class Lives implements LocalProposer {
 /** A life that the cell has already was looked at when it got it. */
 function isKept(bind: Bind | Lifetime | null | undefined): boolean {
   if (bind === null || bind === undefined || 'life' in bind) return true;
-  return bind.pid === null && bind.node === null && bind.key === null && bind.tickets === undefined;
+  return bind.pid === null && bind.node === null && bind.key === null;
 }

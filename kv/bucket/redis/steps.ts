@@ -1,5 +1,5 @@
 /** Requests of the register protocol as arguments of the script `steps`, and what it answers as replies. */
-import type { Answering, Observation, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { Answering, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { ballotText, cellText, malformed, readBallotText, readHoldingText, readRoundText } from './texts.ts';
 
 /** Always five. */
@@ -50,7 +50,7 @@ export function readReply(
     case 'promise': {
       const holding = readHoldingText(first, '');
       const life = holding.cell?.bind?.life;
-      const seen: Observation[] = second === '1' && life !== undefined ? [{ life }] : [];
+      const seen = second === '1' ? (life ?? null) : null;
       return { kind, ...answering, ...holding, seen };
     }
     case 'state':

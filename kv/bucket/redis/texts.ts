@@ -11,7 +11,7 @@ import { createHash } from 'node:crypto';
 import { QuorateError } from '../../../runtime/index.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import { NOTHING_HELD } from '../../paxos/change.ts';
-import type { Ballot, Cell, Config, Entry, Holding, Observation } from '../../paxos/messages.ts';
+import type { Ballot, Cell, Config, Entry, Holding } from '../../paxos/messages.ts';
 import { fieldsOf, readAll, readCell, readCellHead, ROUND_MAX, writeCell } from '../../storage/fields.ts';
 
 const EPOCH_DIGITS = 8;
@@ -69,8 +69,6 @@ export function entryText(entry: Entry): string {
   return head + text.charAt(0) + (chosen ? '1' : '0') + text.slice(2);
 }
 
-const NOTHING_SEEN: readonly Observation[] = [];
-
 const ONLY_PROMISED = /^\d{40}0{40}\d{48}00-0{16}$/;
 const ACCEPTED = /^\d{40}(?!0{8})\d{88}[01]{3}\d{16}./s;
 
@@ -87,7 +85,7 @@ function readEntry(text: string, readBytes: (bytes: Uint8Array) => Cell): Entry 
     chosen: text.charAt(FLAGS + 1) === '1',
     acceptedEpoch: Number(text.slice(3 * BALLOT, FLAGS)),
     floorBefore: readBallotText(text, 2 * BALLOT),
-    seen: NOTHING_SEEN,
+    seen: null,
   };
 }
 
