@@ -82,7 +82,7 @@ export function noQuorum(bucket: string): StoreError {
 
 /** The members of the bucket watch neither processes nor nodes nor keys. */
 export function unkept(bucket: string): StoreError {
-  const why = 'whose servers watch no pid, node or key: only until can end a key there, and Register.touch renews it';
+  const why = 'whose servers watch no pid, node or key: only until can end a key there, and kv.touch renews it';
   const message = `bucket ${bucket} is kept in Redis, ${why}; nothing was done`;
   return new StoreError('invalid_value', 'not-applied', message);
 }
@@ -96,7 +96,7 @@ export function unknownOutcome(bucket: string): StoreError {
 /** A change of a key that was put, or (`isRegister`) a put on a register. */
 export function writeOnce(isRegister: boolean): StoreError {
   const message = isRegister
-    ? 'the key is a register, whose value changes: put another key, or write this one with Register.set'
+    ? 'the key is a register, whose value changes: put another key, or write this one with kv.set'
     : 'the key was made by PaxosKV.put, and such a value never changes: use another key for a register';
   return new StoreError('write_once', 'not-applied', message);
 }

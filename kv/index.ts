@@ -1,6 +1,6 @@
 /**
  * The store: keys that a cluster of nodes agrees on, with Paxos per key and no leader. Write-once keys (`PaxosKV`),
- * their versions (`Versions`), and registers that change (`Register`, `CASPaxos`).
+ * their versions (`Versions`), and registers that change (`kv`, `CASPaxos`).
  *
  * What is promised: a put answers what the cluster chose, which is the first value; everybody gets that same value
  * until a lifetime of the key ends; an erased key never comes back as it was; with q = floor(N/2) + 1 members connected
@@ -51,7 +51,7 @@ export type { HealthListen } from './node/health-server.ts';
 export type { BucketMetrics, Metrics, PeerMetrics } from './node/metrics.ts';
 export { PauseUntil } from './node/pause-until.ts';
 export type { HeldLock, HoldState, UnderLock } from './operations/holding.ts';
-export { Leader } from './leader/leader.ts';
+export { leader } from './leader/leader.ts';
 export type { Leadership } from './leader/leader.ts';
 export type { Proclaimed } from './leader/proclaimed.ts';
 export type { Hold } from './locks/hold.ts';
@@ -59,6 +59,7 @@ export type { LockQueryOptions, LockStatus, LockTicket } from './locks/list-lock
 export type { LockOptions, WaitForLock, WithLockOptions } from './locks/lock-options.ts';
 export type { LockedFunction } from './locks/with-locks.ts';
 export type { LockTimes } from './locks/times.ts';
+export { withLock, withLocks } from './locks/paxtor.ts';
 export { locks } from './locks/web-locks.ts';
 export type {
   WebLock,
@@ -70,7 +71,7 @@ export type {
 } from './locks/web-locks.ts';
 export { PaxosKV } from './keys/paxos-kv.ts';
 export { Paxtor } from './paxtor.ts';
-export { Register } from './keys/register.ts';
+export { kv } from './keys/kv.ts';
 export type { Failed, Found, GetResult, KeysResult, NotFound, PutResult, Refused } from './operations/results.ts';
 export type { ObserverPage } from './observe/observe.ts';
 export type { ObserveOptions } from './observe/options.ts';
@@ -81,7 +82,7 @@ export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';
 export type { Outcome as TickOutcome } from './coordination/cron/record.ts';
-export { Schedule } from './coordination/cron/cron.ts';
+export { cron } from './coordination/cron/cron.ts';
 export type { Scheduled } from './coordination/cron/cron.ts';
 export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/status.ts';
 export type { StandingOptions } from './coordination/singletons/names.ts';

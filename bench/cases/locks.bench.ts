@@ -1,6 +1,6 @@
 /** Locks that three processes agree on, next to redlock on three Redis and to three members of etcd. */
 import type { BenchCase, Samples, Size, Variant } from '../case.ts';
-import { Paxtor } from '../../kv/index.ts';
+import { Paxtor, withLock } from '../../kv/index.ts';
 import { DEFAULTS, IN_MEMORY, startCluster } from '../load/cluster.ts';
 import { missingEtcd } from '../load/etcd.ts';
 import { driveLevels, figuresAt } from '../load/levels.ts';
@@ -59,7 +59,7 @@ async function driveCrowd(size: Size): Promise<Samples> {
       if (atMs > 0) times.push((nowMs - atMs) * 1000);
       atMs = nowMs;
     };
-    await Promise.all(Array.from({ length: size.of(waiters, 3) }, () => Paxtor.withLock(`of ${waiters}`, work)));
+    await Promise.all(Array.from({ length: size.of(waiters, 3) }, () => withLock(`of ${waiters}`, work)));
     samples[`next@${waiters}`] = times;
   }
   await cluster.stop();
@@ -70,14 +70,14 @@ async function driveCrowd(size: Size): Promise<Samples> {
 async function driveHeld(size: Size): Promise<Samples> {
   const cluster = await startCluster(IN_MEMORY);
   const count = size.of(HELD, 20);
-  const samples = await Paxtor.withLock('beside them', async () => {
+  const samples = await withLock('beside them', async () => {
     const more = await cluster.quorate.node.run(async (self) => {
       for (let i = 0; i < count; i += 500)
         await Promise.all(Array.from({ length: Math.min(500, count - i) }, (_, j) => Paxtor.lock(i + j, { self })));
-      return measureLatency(size.of(500, 3), () => Paxtor.withLock('one more', () => undefined));
+      return measureLatency(size.of(500, 3), () => withLock('one more', () => undefined));
     });
     const endedMs = performance.now();
-    for (let i = count - 1; i >= 0; i -= 997) await Paxtor.withLock(i, () => undefined);
+    for (let i = count - 1; i >= 0; i -= 997) await withLock(i, () => undefined);
     return { more, freed: [(performance.now() - endedMs) * 1000] };
   });
   await cluster.stop();

@@ -3,7 +3,7 @@
  * rounds between three processes, without any logic) and to a single Redis that replicates nothing.
  */
 import type { BenchCase, Goal, Samples, Size, Variant } from '../case.ts';
-import { PaxosKV, Register } from '../../kv/index.ts';
+import { kv, PaxosKV } from '../../kv/index.ts';
 import { DEFAULTS, IN_MEMORY, ONE_THREAD, startCluster, type Cluster, type ClusterShape } from '../load/cluster.ts';
 import { startCopies } from '../load/copies.ts';
 import type { Request } from '../load/drive.ts';
@@ -90,7 +90,7 @@ const change: Prepare = () => {
   return async () => {
     const counter = free.pop();
     if (counter === undefined) throw new Error('more callers than counters');
-    const count = await Register.change<number>(counter.key, (present) => (present ?? 0) + 1);
+    const count = await kv.update<number>(counter.key, (present) => (present ?? 0) + 1);
     counter.count += 1;
     if (count !== counter.count) throw new Error(`${counter.key}: ${count}`);
     free.push(counter);

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Pid } from '../../runtime/index.ts';
 import { tuple } from '../../runtime/index.ts';
-import { Paxtor } from '../../kv/index.ts';
+import { Paxtor, withLock } from '../../kv/index.ts';
 import { memberName, startCluster, type ClusterShape } from './cluster.ts';
 import { startEtcd } from './etcd.ts';
 import { startFloor } from './floor.ts';
@@ -50,7 +50,7 @@ export async function startOurs(shape: ClusterShape, takeover: HoldRequest['take
       return tookMs * 1000;
     });
   return {
-    cycle: (key) => Paxtor.withLock(key, () => undefined),
+    cycle: (key) => withLock(key, () => undefined),
     handOver,
     async warmUp(count) {
       for (let i = 0; i < count; i++) await handOver('warm', 'released', 0);

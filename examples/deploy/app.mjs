@@ -1,7 +1,7 @@
 // One instance of a service. Everything that differs between machines comes from the environment.
 // At SIGTERM the node hands over, and then the program ends.
-import { Paxtor, startQuorate } from 'quorate';
+import { startQuorate, withLock } from 'quorate';
 
 const quorate = await startQuorate({ health: { port: Number(process.env.HEALTH_PORT ?? 8080) } });
 await quorate.ready();
-await Paxtor.withLock('greeting', () => console.log(`${quorate.node.name} is ready`));
+await withLock('greeting', () => console.log(`${quorate.node.name} is ready`));

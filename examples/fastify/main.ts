@@ -3,7 +3,7 @@
  * answer that tells the client whether to ask again; and an instance that is told to end answers what it was asked.
  */
 import { fastify, type FastifyInstance } from 'fastify';
-import { Register, StoreError, type Quorate } from 'quorate';
+import { kv, StoreError, type Quorate } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 
 class SoldOut extends Error {
@@ -15,7 +15,7 @@ function createApp(quorate: Quorate): FastifyInstance {
   const app = fastify();
 
   app.post('/apples', async () => {
-    const left = await Register.change<number>('apples', (now) => {
+    const left = await kv.update<number>('apples', (now) => {
       if (now === 0) throw new SoldOut(); // and nothing is written
       return (now ?? 10) - 1;
     });

@@ -1,6 +1,6 @@
 /** What can be asked for: write-once keys, compare-and-set registers, and how the node is. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Cluster, PaxosKV, Register, StoreError, type GetResult, type Quorate } from 'quorate';
+import { Cluster, kv, PaxosKV, StoreError, type GetResult, type Quorate } from 'quorate';
 import { HttpError, noQuorum, ok, statusOf, type Answer } from './answer.ts';
 
 const NO_QUORUM_PATIENCE_MS = 1_000;
@@ -71,14 +71,14 @@ function compareAndSet(name: string, { timeoutMs }: ResourceOptions): Resource {
         return { ver: ver + 1, value };
       };
       try {
-        return ok((await patiently(() => Register.change<Pair>(key, write, { timeoutMs }))) ?? NEW);
+        return ok((await patiently(() => kv.update<Pair>(key, write, { timeoutMs }))) ?? NEW);
       } catch (error) {
         if (error instanceof Conflict) return { status: 409, body: error.present };
         throw error;
       }
     },
     async get() {
-      return ok((await patiently(() => Register.get<Pair>(key, { timeoutMs }))) ?? NEW);
+      return ok((await patiently(() => kv.get<Pair>(key, { timeoutMs }))) ?? NEW);
     },
   };
 }

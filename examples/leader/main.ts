@@ -1,15 +1,15 @@
 /** One of three nodes leads, and the others see which. When it resigns, ends or is cut off, the next one leads. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Leader } from 'quorate';
+import { leader } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 
 async function follow(name: string, signal: AbortSignal): Promise<void> {
-  for await (const { node, value } of Leader.observe<{ url: string }>('dispatcher', { signal }))
+  for await (const { node, value } of leader.observe<{ url: string }>('dispatcher', { signal }))
     console.log(`${name} sends its orders to ${node}, ${value.url}`);
 }
 
 async function lead(name: string, url: string): Promise<void> {
-  await using leadership = await Leader.campaign('dispatcher', { url });
+  await using leadership = await leader.campaign('dispatcher', { url });
   console.log(`${name} leads`);
   // it aborts when somebody else may lead: what only one may do has to end then
   await delay(300, null, { signal: leadership.hold.signal });

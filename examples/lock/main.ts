@@ -3,16 +3,16 @@
  * in the middle, for longer than a lock can wait, what it writes afterwards is refused.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Paxtor, Register } from 'quorate';
+import { kv, withLock } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 
 async function sellSeat(seller: string): Promise<boolean> {
-  return Paxtor.withLock('seats', async (lock) => {
+  return withLock('seats', async (lock) => {
     await lock.fence('seats left'); // from here on nobody can write it who had the lock before
-    const left = (await Register.get<number>('seats left')) ?? 5;
+    const left = (await kv.get<number>('seats left')) ?? 5;
     if (left === 0) return false;
     await delay(20, null, { signal: lock.signal }); // the customer pays
-    await Register.set('seats left', left - 1, { holding: lock });
+    await kv.set('seats left', left - 1, { holding: lock });
     // a database keeps the token beside the row: UPDATE ... WHERE token <= $token
     console.log(`seat ${left} sold by ${seller}, token ${lock.token}`);
     return true;

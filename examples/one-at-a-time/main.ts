@@ -10,17 +10,17 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { finished } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Paxtor, Register } from 'quorate';
+import { kv, withLock } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 
 async function giveTicket(_request: IncomingMessage, response: ServerResponse): Promise<void> {
   // who goes away leaves the queue
   const gone = new AbortController();
   response.once('close', () => gone.abort());
-  await Paxtor.withLock('tickets', { signal: gone.signal }, async (lock) => {
-    const last = (await Register.get<number>('last ticket')) ?? 0;
+  await withLock('tickets', { signal: gone.signal }, async (lock) => {
+    const last = (await kv.get<number>('last ticket')) ?? 0;
     await delay(20); // what takes its time
-    await Register.set('last ticket', last + 1, { holding: lock });
+    await kv.set('last ticket', last + 1, { holding: lock });
     response.end(`${last + 1}\n`);
     await finished(response);
   });

@@ -3,7 +3,7 @@
  * at a time and spends that by itself: a client that asks a thousand times a second costs the cluster some twenty
  * agreements in a window. What an instance has left of its last share nobody else gets.
  */
-import { PaxosKV, Register } from 'quorate';
+import { kv, PaxosKV } from 'quorate';
 
 interface Window {
   readonly taken: number;
@@ -55,7 +55,7 @@ export class RateLimiter {
       last === null || last.endsAt <= now
         ? { taken: size, endsAt: now + this.#windowMs }
         : { ...last, taken: last.taken + size };
-    const window = await Register.change(['requests', client], take, { until: now + 2 * this.#windowMs });
+    const window = await kv.update(['requests', client], take, { until: now + 2 * this.#windowMs });
     const { taken, endsAt } = window as Window;
     const tooMany = Math.max(0, taken - this.#limit);
     return { left: Math.max(0, size - tooMany), isLast: taken >= this.#limit, endsInMs: endsAt - now };

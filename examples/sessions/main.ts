@@ -1,6 +1,6 @@
 /** Anna logs in at one node, is known at the next, and has left when she has done nothing for three seconds. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { PaxosKV, Register } from 'quorate';
+import { kv, PaxosKV } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 import { Sessions } from './sessions.ts';
 
@@ -14,7 +14,7 @@ async function cookie(): Promise<string> {
 }
 
 await onThreeNodes(import.meta.url, async ({ node }, number) => {
-  if (number === 1) await Register.set('cookie', await sessions.open('anna'));
+  if (number === 1) await kv.set('cookie', await sessions.open('anna'));
   const id = await cookie();
   if (number === 2) {
     const since = Date.now();

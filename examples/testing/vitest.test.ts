@@ -1,5 +1,5 @@
 /** Tests with Vitest, all of them in the same cluster. */
-import { Register } from 'quorate';
+import { kv } from 'quorate';
 import { TestCluster } from 'quorate/test';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { bookSeat } from './seats.ts';
@@ -20,5 +20,5 @@ test('who was booked is known when two of three nodes have been away', async () 
     cluster.crash(name);
     await cluster.restart(name);
   }
-  expect(await cluster.node('n1').run(() => Register.get('passengers'))).toHaveLength(3);
+  expect(await cluster.node('n1').run(() => kv.get('passengers'))).toHaveLength(3);
 });

@@ -23,7 +23,7 @@ export const retrying = (signal: AbortSignal): CommonOptions => ({ noQuorum: 're
 const READS_AT_ONCE = 128;
 const VERSION_INDEXES: Selector = { kind: 'prefix', prefix: canonicalKey(tuple(VERSIONS)) };
 const isVersionIndex = selectsOf(VERSION_INDEXES);
-/** Leader values contain fencing tokens. After a restore, `Leader.observe` would ignore leaders with lower ones. */
+/** Leader values contain fencing tokens. After a restore, `leader.observe` would ignore leaders with lower ones. */
 const isLeaderValue = selectsOf({ kind: 'prefix', prefix: canonicalKey(tuple(PROCLAIMED)) });
 
 /** Resolves to null if the key does not exist. */

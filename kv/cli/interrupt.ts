@@ -24,7 +24,7 @@ export function noteInterrupts(server: REPLServer): void {
   Object.defineProperty(server, 'eval', { value: noted });
 }
 
-/** Functions, also those in objects such as `Register`. Classes stay as they are. */
+/** Functions, also those in objects such as `kv`. Classes stay as they are. */
 export function interruptible(bindings: Bindings): Bindings {
   const entries = Object.entries(bindings).map(([name, value]): [string, unknown] => {
     if (typeof value === 'function' && /^[a-z]/.test(name)) return [name, new Proxy(value, { apply })];

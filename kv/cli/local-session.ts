@@ -7,7 +7,7 @@ import { BLOCKED_HERE, createEpmd, logLine, tcpTransport } from '../../runtime/i
 import * as runtime from '../../runtime/index.ts';
 import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
-import * as kv from '../index.ts';
+import * as store from '../index.ts';
 import { checkClusterOptions } from '../membership/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
 import { startQuorate } from '../node/quorate.ts';
@@ -54,11 +54,11 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
   if (variables.length > 0) log({ code: 'variables_ignored', variables });
   const shell = new ShellProcess(quorate.node, (reason) => log({ code: 'shell_restarted', reason }));
   await shell.start();
-  const { put, get, pid, keys } = kv.PaxosKV;
+  const { put, get, pid, keys } = store.PaxosKV;
   const bindings = {
     ...runtime,
     ...supervisors,
-    ...kv,
+    ...store,
     put,
     get,
     pid,
@@ -116,7 +116,7 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   node.off('unreachable', onUnreachable);
   if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
   // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
-  if ((await node.run(() => kv.Cluster.status())).cluster !== null) return;
+  if ((await node.run(() => store.Cluster.status())).cluster !== null) return;
   const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
   throw new CommandError(
     'wrongCookie',

@@ -4,7 +4,7 @@
  */
 import { hasCode, realEnv, type Env } from '../../runtime/index.ts';
 import type { Hold } from '../locks/hold.ts';
-import { Paxtor } from '../locks/paxtor.ts';
+import { withLock } from '../locks/paxtor.ts';
 import type { LockTimes } from '../locks/times.ts';
 import { CommandError } from './exit-codes.ts';
 import { guestTimes, startGuest, TAKEOVER_MS } from './guest.ts';
@@ -74,7 +74,7 @@ class LockedWork {
     };
     const waiting = this.#env.setTimer(WORTH_TELLING_MS, () => tellPerson(`waiting for the lock ${key}`));
     try {
-      return await Paxtor.withLock(key, options, (hold: Hold | null) => {
+      return await withLock(key, options, (hold: Hold | null) => {
         waiting.cancel();
         if (hold === null) {
           tellPerson(`the lock ${key} is not free`);

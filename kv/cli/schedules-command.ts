@@ -4,7 +4,7 @@
  */
 import { realEnv } from '../../runtime/index.ts';
 import { StoreError } from '../errors.ts';
-import { Schedule, tellIfUntaken } from '../coordination/cron/cron.ts';
+import { cron, tellIfUntaken } from '../coordination/cron/cron.ts';
 import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../coordination/cron/status.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
@@ -18,13 +18,13 @@ export async function runSchedulesCommand({ act, json, ...asked }: SchedulesComm
   const guest = await startGuest(asked);
   try {
     if (act?.kind === 'run') {
-      if ((await Schedule.list()).some(({ name }) => name === act.name))
+      if ((await cron.list()).some(({ name }) => name === act.name))
         tell(`${act.name} is to run now, on an instance that has started it; this command waits for its end`);
       const over = new AbortController();
       void tellIfUntaken(guest.node.scheduler, act.name, over.signal, tell);
-      assertDone(await Schedule.run(act.name).finally(() => over.abort()));
-    } else if (act !== undefined) await Schedule[act.kind](act.name);
-    const all = await Schedule.list();
+      assertDone(await cron.run(act.name).finally(() => over.abort()));
+    } else if (act !== undefined) await cron[act.kind](act.name);
+    const all = await cron.list();
     const shown = act === undefined ? all : all.filter(({ name }) => name === act.name);
     if (json) printJson(shown);
     else printLines(shown.flatMap(describe));

@@ -8,7 +8,7 @@ import { assertWait, type WaitForLock } from '../locks/lock-options.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { untilKnown } from '../server/until-known.ts';
 import { runWithLocks } from '../locks/with-locks.ts';
-import { Register } from '../keys/register.ts';
+import { kv } from '../keys/kv.ts';
 import { Turn } from '../server/key-turns.ts';
 import { keepsLocks } from '../locks/lock-client.ts';
 import { refuseNoNode } from '../server/scheduler.ts';
@@ -42,7 +42,7 @@ interface Done<T> {
  * nodes runs `fn` again. A result that cannot be stored rejects with `invalid_value` and the
  * outcome `applied`: the work counts as done, and others get null.
  *
- * Rejects as `Paxtor.withLock` does, with `timeout` and `aborted` while it waits for others. Without a quorum it waits.
+ * Rejects as `withLock` does, with `timeout` and `aborted` while it waits for others. Without a quorum it waits.
  */
 export async function once<T>(
   name: unknown,
@@ -68,7 +68,7 @@ export async function once<T>(
     return fn(hold);
   };
   do {
-    const known = await Register.get<Done<T>>(tuple2(RESULT, key), { ...WAITING, ...wait, timeoutMs: leftMs() });
+    const known = await kv.get<Done<T>>(tuple2(RESULT, key), { ...WAITING, ...wait, timeoutMs: leftMs() });
     if (known !== null) return known.value;
     if (turn.take() || (await turn.wait(leftMs(), options.signal, 0))) {
       const over = new AbortController();
@@ -106,12 +106,12 @@ async function run<T>(
   const key = tuple2(RESULT, name);
   // who had the lock before, and was cut off, may still try to say that it is done
   await untilKnown(() => hold.fence(key, { ...WAITING, signal }));
-  const before = await Register.get<Done<T>>(key, { ...WAITING, signal });
+  const before = await kv.get<Done<T>>(key, { ...WAITING, signal });
   if (before !== null) return before.value;
   const value = (await fn(hold)) ?? (null as T);
   const encoded = encodeValue({ value });
   // it is done, whatever its result is
-  await untilKnown(() => Register.set(key, { value: encoded.ok ? value : null }, { ...WAITING, holding: hold }));
+  await untilKnown(() => kv.set(key, { value: encoded.ok ? value : null }, { ...WAITING, holding: hold }));
   if (encoded.ok) return value;
   const text = `${OF}: ${describeValue(name)} is done, but others get null for its result: ${encoded.message}`;
   throw new StoreError('invalid_value', 'applied', text);

@@ -88,7 +88,7 @@ function encodedOf(of: string, value: unknown): string {
 }
 
 /**
- * The value of a version; null when it is not set. Rejects as `Register.get` does.
+ * The value of a version; null when it is not set. Rejects as `kv.get` does.
  *
  * ```ts
  * const first = await Versions.get('log', 1);
@@ -123,7 +123,7 @@ async function append<T>(key: unknown, value: T, options: RegisterOptions = {}):
 
 /**
  * The highest version that is set, with its value; null when there is none. It is no lower than any that was set, or
- * given by `latest`, before the call; of those that are set during the call it may be any. Rejects as `Register.get`
+ * given by `latest`, before the call; of those that are set during the call it may be any. Rejects as `kv.get`
  * does.
  *
  * ```ts

@@ -11,7 +11,7 @@ import { assertLockOptions, type LockOptions } from '../locks/lock-options.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { obtain } from '../locks/obtain.ts';
 import { untilKnown } from '../server/until-known.ts';
-import { Register } from '../keys/register.ts';
+import { kv } from '../keys/kv.ts';
 import { presentScheduler, refuseNoNode } from '../server/scheduler.ts';
 import { observe } from './observe.ts';
 import { lockKeyOf, BYTES_MAX, KEPT_MAX, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
@@ -35,7 +35,7 @@ export interface Leadership<T = unknown> {
  * observe.
  *
  * ```ts
- * const leadership = await Leader.campaign('scheduler', { url: 'http://10.0.0.7:8080' });
+ * const leadership = await leader.campaign('scheduler', { url: 'http://10.0.0.7:8080' });
  * await schedule({ signal: leadership.hold.signal });
  * await leadership.resign();
  * ```
@@ -45,7 +45,7 @@ export interface Leadership<T = unknown> {
  * when this node stops, and does not wait any more then. Without a quorum it waits.
  */
 async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): Promise<Leadership<T>> {
-  const of = 'Leader.campaign';
+  const of = 'leader.campaign';
   assertLockOptions(of, options);
   const said = toSay(of, value);
   accepted(of, encodeKey(proclaimedKeyOf(name)));
@@ -133,7 +133,7 @@ class Leading<T> implements Leadership<T> {
     };
     const options = { bucket: LOCK_BUCKET, holding: hold, noQuorum: 'retry', signal } as const;
     try {
-      const all = await untilKnown(() => Register.change(proclaimedKeyOf(this.#name), change, options));
+      const all = await untilKnown(() => kv.update(proclaimedKeyOf(this.#name), change, options));
       this.#number = all?.at(-1)?.number ?? 0;
     } catch (error) {
       throw signal.aborted ? signal.reason : error;
@@ -149,4 +149,4 @@ function toSay<T>(of: string, value: T): T {
   throw new StoreError('invalid_value', 'not-applied', text, { details: { path: 'value' } });
 }
 
-export const Leader: { readonly campaign: typeof campaign; readonly observe: typeof observe } = { campaign, observe };
+export const leader: { readonly campaign: typeof campaign; readonly observe: typeof observe } = { campaign, observe };

@@ -9,7 +9,7 @@ import { STOPPING } from '../server/cast.ts';
 import { queueOf } from '../locks/queue.ts';
 import { tokenOf } from '../paxos/ballot.ts';
 import { PaxosKV } from '../keys/paxos-kv.ts';
-import { Register } from '../keys/register.ts';
+import { kv } from '../keys/kv.ts';
 import type { WatchEvent } from '../watch/watcher.ts';
 import { lockKeyOf, proclaimedKeyOf, readProclaimed, type Proclaimed } from './proclaimed.ts';
 
@@ -21,7 +21,7 @@ type Events = AsyncIterableIterator<WatchEvent<unknown>, undefined>;
  * order.
  *
  * ```ts
- * for await (const { value, node } of Leader.observe<{ url: string }>('scheduler', { signal }))
+ * for await (const { value, node } of leader.observe<{ url: string }>('scheduler', { signal }))
  *   console.log(`${node} leads, at ${value.url}`);
  * ```
  *
@@ -83,10 +83,10 @@ async function* read<T>(
 /** What was said up to there is of leaders that are gone, or was replaced by the present one. */
 async function placeBefore(name: unknown, options: Pick<WatchOptions, 'signal'>): Promise<Place> {
   const key = proclaimedKeyOf(name);
-  const all = await Register.get(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...options });
+  const all = await kv.get(key, { bucket: LOCK_BUCKET, noQuorum: 'retry', ...options });
   const last = readProclaimed(all).at(-1);
   if (last === undefined) return { token: '', number: 0 };
-  const queue = await queueOf(accepted('Leader.observe', encodeKey(lockKeyOf(name))), Infinity, options);
+  const queue = await queueOf(accepted('leader.observe', encodeKey(lockKeyOf(name))), Infinity, options);
   const isPresent = queue.some(({ token }) => token !== null && tokenOf(token) === last.token);
   return isPresent ? { ...last, number: last.number - 1 } : last;
 }

@@ -19,16 +19,16 @@ export interface Hold extends HeldLock {
    * `{ holding }`. Resolves when that is agreed. Call it first, and read then what you are going to change.
    *
    * ```ts
-   * await Paxtor.withLock('stock', async (lock) => {
+   * await withLock('stock', async (lock) => {
    *   await lock.fence('apples');
-   *   const apples = await Register.get<number>('apples');
-   *   await Register.set('apples', await recount(apples), { holding: lock });
+   *   const apples = await kv.get<number>('apples');
+   *   await kv.set('apples', await recount(apples), { holding: lock });
    * });
    * ```
    *
    * It works on registers, on keys that were put, and on keys that are not there, which then remember the token for 24
    * hours. Rejects with `fenced` when a later holder has been there, with `lock_lost` when this hold is over, and
-   * otherwise as `Register.set` does.
+   * otherwise as `kv.set` does.
    *
    * Elsewhere the same is done with `token`. A database remembers it in the row, and no row changed means fenced:
    *

@@ -41,7 +41,7 @@ async function lock(key: unknown, options: LockOptions = {}): Promise<Hold> {
   assertLockOptions(of, options);
   const self = options.self ?? currentSelf();
   if (self === undefined) {
-    const text = `${of} is called in a process, which then has the lock: use Paxtor.withLock(key, fn) elsewhere`;
+    const text = `${of} is called in a process, which then has the lock: use withLock(key, fn) elsewhere`;
     throw new StoreError('no_process', 'not-applied', text);
   }
   const inner = innerOf(self);
@@ -60,7 +60,7 @@ async function lock(key: unknown, options: LockOptions = {}): Promise<Hold> {
  * call is somebody else, so a call inside of `fn` for the same key waits for ever.
  *
  * ```ts
- * await Paxtor.withLock('invoices', async ({ signal }) => sendInvoices({ signal }));
+ * await withLock('invoices', async ({ signal }) => sendInvoices({ signal }));
  * ```
  *
  * Rejects with `lock_lost` as soon as the lock is lost, which it also is when the calling process is ended by others:
@@ -69,19 +69,19 @@ async function lock(key: unknown, options: LockOptions = {}): Promise<Hold> {
  * `timeout` and `aborted` `fn` did not run. Without a quorum it waits, but rejects with `no_quorum` when it is not to
  * wait for the lock either.
  */
-function withLock<T>(key: unknown, fn: LockedFunction<T, Hold>): Promise<T>;
-function withLock<T>(
+export function withLock<T>(key: unknown, fn: LockedFunction<T, Hold>): Promise<T>;
+export function withLock<T>(
   key: unknown,
   options: WithLockOptions & { readonly ifAvailable: true },
   fn: LockedFunction<T, Hold | null>,
 ): Promise<T>;
-function withLock<T>(key: unknown, options: WithLockOptions, fn: LockedFunction<T, Hold>): Promise<T>;
-async function withLock<T>(
+export function withLock<T>(key: unknown, options: WithLockOptions, fn: LockedFunction<T, Hold>): Promise<T>;
+export async function withLock<T>(
   key: unknown,
   given: WithLockOptions | LockedFunction<T, never>,
   last?: LockedFunction<T, never>,
 ): Promise<T> {
-  const of = 'Paxtor.withLock';
+  const of = 'withLock';
   const [options, fn] = argumentsOf<T>(of, given, last);
   return runWithLocks(of, [key], options, (holds) => fn(holds?.[0] ?? null));
 }
@@ -91,29 +91,29 @@ async function withLock<T>(
  * some of them at the same time, nobody waits for ever.
  *
  * ```ts
- * await Paxtor.withLocks(['account 7', 'account 12'], async ([from, to]) => transfer(from, to));
+ * await withLocks(['account 7', 'account 12'], async ([from, to]) => transfer(from, to));
  * ```
  *
  * `timeoutMs` is for all of them together; with `ifAvailable` `fn` gets null unless all are free. A call inside of `fn`
  * for further locks can wait for somebody who waits for these. Rejects as `withLock` does: with one, all are lost.
  */
-function withLocks<T>(keys: readonly unknown[], fn: LockedFunction<T, readonly Hold[]>): Promise<T>;
-function withLocks<T>(
+export function withLocks<T>(keys: readonly unknown[], fn: LockedFunction<T, readonly Hold[]>): Promise<T>;
+export function withLocks<T>(
   keys: readonly unknown[],
   options: WithLockOptions & { readonly ifAvailable: true },
   fn: LockedFunction<T, readonly Hold[] | null>,
 ): Promise<T>;
-function withLocks<T>(
+export function withLocks<T>(
   keys: readonly unknown[],
   options: WithLockOptions,
   fn: LockedFunction<T, readonly Hold[]>,
 ): Promise<T>;
-async function withLocks<T>(
+export async function withLocks<T>(
   keys: readonly unknown[],
   given: WithLockOptions | LockedFunction<T, never>,
   last?: LockedFunction<T, never>,
 ): Promise<T> {
-  const of = 'Paxtor.withLocks';
+  const of = 'withLocks';
   if (!Array.isArray(keys)) throw new StoreError('invalid_value', 'not-applied', `${of}: takes an array of keys`);
   const [options, fn] = argumentsOf<T>(of, given, last);
   return runWithLocks(of, keys, options, fn);
@@ -131,7 +131,5 @@ function argumentsOf<T>(of: string, given: unknown, last: unknown): [WithLockOpt
 
 export const Paxtor: {
   readonly lock: typeof lock;
-  readonly withLock: typeof withLock;
-  readonly withLocks: typeof withLocks;
   readonly query: typeof listLocks;
-} = { lock, withLock, withLocks, query: listLocks };
+} = { lock, query: listLocks };

@@ -7,7 +7,7 @@ import { presentScheduler } from '../server/scheduler.ts';
 import { pause } from '../server/waiting.ts';
 import { holdersOf, ticketsOf } from '../paxos/tickets.ts';
 import { LOCK_BUCKET } from './messages.ts';
-import { Paxtor } from './paxtor.ts';
+import { withLock } from './paxtor.ts';
 import { LOCK_TIMES } from './times.ts';
 
 /** For so long those who have it may work without hearing that they have lost it. Rejects as a read. */
@@ -23,7 +23,7 @@ export async function takeoverMsOf(key: unknown): Promise<number> {
  */
 export async function takeAway(key: unknown, keptMs: number, onTaken: () => void): Promise<void> {
   const { env } = presentScheduler();
-  await Paxtor.withLock(key, { steal: true }, ({ signal }) => {
+  await withLock(key, { steal: true }, ({ signal }) => {
     onTaken();
     return pause(env, keptMs, signal);
   });

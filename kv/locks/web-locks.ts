@@ -6,7 +6,7 @@ import { pidThread } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from './hold.ts';
 import { listLocks, type LockTicket } from './list-locks.ts';
-import { Paxtor } from './paxtor.ts';
+import { withLock } from './paxtor.ts';
 
 export type WebLockMode = 'exclusive' | 'shared';
 
@@ -48,7 +48,7 @@ interface Read {
 
 /**
  * Runs the callback while the lock is held anywhere in the cluster by nobody else, and resolves to what it gives, after
- * the lock was released. The lock is the one that `Paxtor.lock(name)` and `Paxtor.withLock(name, fn)` take.
+ * the lock was released. The lock is the one that `Paxtor.lock(name)` and `withLock(name, fn)` take.
  *
  * ```ts
  * await locks.request('invoices', async () => sendInvoices());
@@ -78,7 +78,7 @@ async function request<T>(
     return await callback(held === null ? null : { name, mode: options.mode });
   };
   try {
-    return await Paxtor.withLock(name, signal === undefined ? options : { ...options, signal }, run);
+    return await withLock(name, signal === undefined ? options : { ...options, signal }, run);
   } catch (error) {
     if (hold === undefined && signal?.aborted === true) throw signal.reason;
     // what the callback throws is its caller's

@@ -27,9 +27,6 @@ import {
   tellListeners,
   writeLog,
 } from '../../runtime/internal.ts';
-import { PaxosKV } from '../keys/paxos-kv.ts';
-import { Register } from '../keys/register.ts';
-import { Versions } from '../keys/versions.ts';
 import { leaveWaiting } from '../locks/lock-client.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkClusterOptions } from '../membership/options.ts';
@@ -41,7 +38,6 @@ import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import type { WaitOptions } from '../operations/kv-options.ts';
 import { asListener } from '../server/as-listener.ts';
 import { startNamesServer } from '../coordination/singletons/names-server.ts';
-import { boundTo, startCaller } from './bound.ts';
 import type { TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
@@ -73,13 +69,6 @@ import { StoreKeeper } from './store-keeper.ts';
 
 export interface Quorate {
   readonly node: LocalNode;
-  /**
-   * The store's functions bound to this node, for applications that run several nodes. With one node, the imported
-   * functions do the same. Locks, singletons and schedules use the node in whose `node.run` they are called.
-   */
-  readonly kv: typeof PaxosKV;
-  readonly registers: typeof Register;
-  readonly versions: typeof Versions;
   /** The cluster as this node currently sees it. */
   readonly status: ClusterStatus | null;
   /** @throws `badarg` for an unknown event */
@@ -203,9 +192,6 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
 class RunningQuorate implements Quorate {
   readonly node: LocalNode;
   status: ClusterStatus | null = null;
-  kv: typeof PaxosKV = PaxosKV;
-  registers: typeof Register = Register;
-  versions: typeof Versions = Versions;
   readonly #tree: TreeOptions;
   readonly #foreign: readonly NodeBucket[];
   readonly #events = new EventEmitter<ClusterEvents>();
@@ -275,10 +261,6 @@ class RunningQuorate implements Quorate {
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (this.#tree.locks !== null) await runProcess(this.node.scheduler, (self) => startNamesServer(self));
     await this.#observatory.start(() => this.#meter.threads());
-    const caller = await startCaller(this.node);
-    this.kv = boundTo(caller, PaxosKV);
-    this.registers = boundTo(caller, Register);
-    this.versions = boundTo(caller, Versions);
   }
 
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this {

@@ -3,7 +3,7 @@ import { Exit, hasCode, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../runtime/internal.ts';
 import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
 import { pause } from '../server/waiting.ts';
-import { Schedule } from '../coordination/cron/cron.ts';
+import { cron } from '../coordination/cron/cron.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 import { MOVE } from '../coordination/singletons/messages.ts';
 import { askRunner, runnerOf } from '../coordination/singletons/runners.ts';
@@ -78,7 +78,7 @@ async function move(self: Self, id: string): Promise<ActionAnswer> {
 
 /** Does not wait for the end of the run: the page shows what becomes of it. */
 async function run(self: Self, name: string): Promise<ActionAnswer> {
-  const asked = Schedule.run(name).then(
+  const asked = cron.run(name).then(
     () => done(`${name} has run`),
     (error: unknown) => refused(hasCode(error, 'invalid_value') ? `there is no schedule ${name}` : String(error)),
   );

@@ -1,12 +1,12 @@
 /** Locks, singletons, leaders and schedules: everything that the cluster agrees on by its locks, for the page. */
 import { hasCode } from '../../runtime/index.ts';
 import { describeValue } from '../../runtime/internal.ts';
-import { Register } from '../keys/register.ts';
+import { kv } from '../keys/kv.ts';
 import { leaderOf, proclaimedKeyOf, readProclaimed } from '../leader/proclaimed.ts';
 import { listLocks, type LockStatus, type LockTicket } from '../locks/list-locks.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { isLockOfRun } from '../coordination/cron/register.ts';
-import { Schedule } from '../coordination/cron/cron.ts';
+import { cron } from '../coordination/cron/cron.ts';
 import type { ScheduleStatus } from '../coordination/cron/status.ts';
 import { singletonOf } from '../coordination/singletons/messages.ts';
 import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
@@ -25,7 +25,7 @@ export async function observeWork(nowAtMs: number, find: string): Promise<WorkAn
   let all: readonly LockStatus[];
   let schedules: readonly ScheduleStatus[];
   try {
-    [all, schedules] = await Promise.all([listLocks({ timeoutMs: ANSWER_MS }), Schedule.list()]);
+    [all, schedules] = await Promise.all([listLocks({ timeoutMs: ANSWER_MS }), cron.list()]);
   } catch (error) {
     return { ...none, problem: hasCode(error, 'no_quorum') ? NO_QUORUM : (error as Error).message };
   }
@@ -86,7 +86,7 @@ async function withWords(lock: ObservedLock): Promise<ObservedLeader> {
   if (isTooLong(lock.id)) return { ...lock, says: null };
   const election = leaderOf(keyOfId(lock.id));
   const options = { bucket: LOCK_BUCKET, timeoutMs: ANSWER_MS } as const;
-  const said = await Register.get(proclaimedKeyOf(election?.name), options).catch(() => null);
+  const said = await kv.get(proclaimedKeyOf(election?.name), options).catch(() => null);
   const last = readProclaimed(said).at(-1);
   const isPresent = last !== undefined && lock.holders.some(({ token }) => token === last.token);
   return { ...lock, says: isPresent ? describeValue(last.value, NAME_MAX) : null };

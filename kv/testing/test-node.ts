@@ -47,7 +47,7 @@ export class TestNode {
 
   /**
    * Runs a function in a process of this node: what it imports from the package (`PaxosKV`, `Paxtor`,
-   * `Schedule`, `GenServer`, `spawn`, ...) is that of the node. Time runs until it has returned. What it has started,
+   * `cron`, `GenServer`, `spawn`, ...) is that of the node. Time runs until it has returned. What it has started,
    * and the locks that it has not given back, stay until the node ends.
    *
    * ```ts

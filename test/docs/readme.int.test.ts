@@ -121,8 +121,7 @@ test('a program that prints something else than it promises is found out', async
 });
 
 test('an example that compiles only without strict is rejected', async () => {
-  const code =
-    "import { Register } from 'quorate';\nexport const stock: number = await Register.get<number>('stock');\n";
+  const code = "import { kv } from 'quorate';\nexport const stock: number = await kv.get<number>('stock');\n";
   assert.match((await findTypeErrors(code)).join('\n'), /TS2322/);
 });
 

@@ -16,12 +16,12 @@ const RUNNERS: Readonly<Record<string, readonly string[]>> = {
 };
 /** Two visits at about the same time; nothing keeps one from overwriting the other. */
 const CARELESS = `
-import { Register } from 'quorate';
+import { kv } from 'quorate';
 import { simulate } from 'quorate/test';
-const count = async () => Register.set('visits', ((await Register.get('visits')) ?? 0) + 1);
+const count = async () => kv.set('visits', ((await kv.get('visits')) ?? 0) + 1);
 test('no visit is lost', () => simulate({ seeds: 20 }, async ({ nodes: [n1, n2] }) => {
   await Promise.all([n1.run(count), n2.run(count)]);
-  const visits = await n1.run(() => Register.get('visits'));
+  const visits = await n1.run(() => kv.get('visits'));
   if (visits !== 2) throw new Error(visits + ' visits were counted');
 }));
 `;

@@ -3,7 +3,7 @@
  * do. Write-once keys are new every while, so that there is always one to fight for, and old ones are read now and
  * then; bound keys go with a process of the client.
  */
-import { PaxosKV, Register, StoreError, type GetResult } from '../../kv/index.ts';
+import { kv, PaxosKV, StoreError, type GetResult } from '../../kv/index.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { readVersioned, VersionConflict, writeVersioned, type Versioned } from '../kit/versioned.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -165,7 +165,7 @@ export class Load {
     const isDoubled = this.#cheats('double-appends');
     return this.#record(key, { kind: 'append' }, async (id) => {
       const change = (list: readonly string[] | null): readonly string[] => [...(list ?? []), id];
-      const append = () => Register.change(key, change, { timeoutMs });
+      const append = () => kv.update(key, change, { timeoutMs });
       if (isDoubled) await append();
       return { result: { list: (await append()) ?? [] } };
     });
@@ -173,7 +173,7 @@ export class Load {
 
   #readList(key: string): Promise<Recorded> {
     const { timeoutMs } = this.#options;
-    const read = (): Promise<readonly string[] | null> => Register.change(key, (list) => list, { timeoutMs });
+    const read = (): Promise<readonly string[] | null> => kv.update(key, (list) => list, { timeoutMs });
     return this.#record(key, { kind: 'readList' }, async () => ({ result: { list: (await read()) ?? [] } }));
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { Leader, PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
+import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../kv/index.ts';
 import { lockKeyOf } from '../../kv/leader/proclaimed.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/coordination/singletons/spec.ts';
@@ -22,9 +22,9 @@ test('a listener of one hold does not cost the other locks of its thread', () =>
     const [n1, n2] = cluster.nodes;
     const over: string[] = [];
     for (const [key, work] of Object.entries({ kept: () => new Promise(() => undefined), stolen: cleanUpBadly }))
-      await n1.run(() => void Promise.allSettled([Paxtor.withLock(key, work)]).then(() => over.push(key)));
+      await n1.run(() => void Promise.allSettled([withLock(key, work)]).then(() => over.push(key)));
     await cluster.advance(500);
-    await n2.run(() => Paxtor.withLock('stolen', { steal: true }, () => undefined));
+    await n2.run(() => withLock('stolen', { steal: true }, () => undefined));
     await cluster.advance(2000);
     assert.deepEqual(over, ['stolen']);
   }));
@@ -33,28 +33,25 @@ test('a leadership that is lost leaves no listener at its process', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async (self) => {
       const before = getEventListeners(self.signal, 'abort').length;
-      const { hold } = await Leader.campaign('chief', 1);
-      await Paxtor.withLock(lockKeyOf('chief'), { steal: true }, () => undefined);
+      const { hold } = await leader.campaign('chief', 1);
+      await withLock(lockKeyOf('chief'), { steal: true }, () => undefined);
       assert.deepEqual([hold.state, getEventListeners(self.signal, 'abort').length], ['lost', before]);
     }),
   ));
 
 const FIRST_RUNS = {
   'has a listener that fails': cleanUpBadly,
-  'is left in a receive under a lock': () => Paxtor.withLock('db', () => currentSelf()?.receive(() => false)),
+  'is left in a receive under a lock': () => withLock('db', () => currentSelf()?.receive(() => false)),
 };
 
 for (const [what, first] of Object.entries(FIRST_RUNS))
   test(`a schedule goes on after a replaced run that ${what}`, () =>
     simulate({ seed: 1, nodes: 1 }, async (cluster) => {
       let [begun, done] = [0, 0];
-      const next = (): Promise<number> => Paxtor.withLock('db', () => (done += 1));
+      const next = (): Promise<number> => withLock('db', () => (done += 1));
       await cluster
         .node('n1')
-        .run(
-          () =>
-            void Schedule.start('job', 2000, (run) => (begun++ === 0 ? first(run) : next()), { overlap: 'replace' }),
-        );
+        .run(() => void cron('job', 2000, (run) => (begun++ === 0 ? first(run) : next()), { overlap: 'replace' }));
       await cluster.advance(40_000);
       assert.ok(done > 5, `${done} runs`);
     }));
@@ -122,11 +119,11 @@ test('an async change function is not run, and one that aborts itself is not tol
     n1.run(async () => {
       let calls = 0;
       await assert.rejects(
-        Register.change<unknown>('key', async () => (calls += 1)),
+        kv.update<unknown>('key', async () => (calls += 1)),
         { code: 'invalid_value' },
       );
       const own = new AbortController();
-      const changed = Register.change('key', () => (own.abort(), 7), { signal: own.signal });
+      const changed = kv.update('key', () => (own.abort(), 7), { signal: own.signal });
       await assert.rejects(changed, { code: 'aborted', outcome: 'unknown' });
       assert.equal(calls, 0);
     }),
@@ -134,7 +131,7 @@ test('an async change function is not run, and one that aborts itself is not tol
 
 test('a change function runs as its caller, so that nothing it begins can end the proposer', () =>
   simulate({}, ({ nodes: [n1] }) =>
-    n1.run(async (self) => assert.equal(await Register.change('key', () => currentSelf() === self), true)),
+    n1.run(async (self) => assert.equal(await kv.update('key', () => currentSelf() === self), true)),
   ));
 
 test('scan refuses a time that it would not keep', () => {

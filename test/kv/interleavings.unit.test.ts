@@ -1,7 +1,7 @@
 /** Leaders, singletons, names, `once` and requests, when something ends or changes between two of their steps. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, once, Paxtor, Register, StoreError } from '../../kv/index.ts';
+import { Cluster, kv, leader, once, Paxtor, StoreError } from '../../kv/index.ts';
 import { untilKnown } from '../../kv/server/until-known.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/testing/index.ts';
@@ -43,8 +43,8 @@ test('a campaign waits on through a cut, and can be aborted, up to its last mome
     await simulate(NEAR, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const ending = new AbortController();
-      const cutOff = await n1.run(() => follow(Leader.campaign('a', 1)));
-      const givenUp = await n2.run(() => follow(Leader.campaign('b', 1, { signal: ending.signal })));
+      const cutOff = await n1.run(() => follow(leader.campaign('a', 1)));
+      const givenUp = await n2.run(() => follow(leader.campaign('b', 1, { signal: ending.signal })));
       await cluster.advance(atMs);
       const expected = givenUp.state === 'waits' ? 'aborted' : 'done';
       ending.abort();
@@ -59,12 +59,12 @@ test('a campaign waits on through a cut, and can be aborted, up to its last mome
 test('without a quorum who resigns says no more, and who observes ends with his process or node', () =>
   simulate(NEAR, async (cluster) => {
     const [n1] = cluster.nodes;
-    const leadership = await n1.run(() => Leader.campaign('a', 1));
+    const leadership = await n1.run(() => leader.campaign('a', 1));
     cluster.cut(n1);
     const all = [await n1.run(() => follow(leadership.proclaim(2)))];
     await cluster.advance(50);
     await n1.run(() => leadership.resign());
-    const observe = (): number => all.push(follow(Leader.observe('a').next()));
+    const observe = (): number => all.push(follow(leader.observe('a').next()));
     await n1.run((self) => self.spawn(observe));
     await cluster.advance(1000);
     assert.deepEqual(all, [{ state: 'lock_lost' }, { state: 'done' }]);
@@ -77,10 +77,10 @@ test('values are stored as they were at the call', () =>
   simulate(NEAR, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const value = [1];
-      const stored = Promise.all([Register.compareAndSet('a', null, value), Leader.campaign('a', value)]);
+      const stored = Promise.all([kv.compareAndSet('a', null, value), leader.campaign('a', value)]);
       value.push(2);
       await stored;
-      assert.deepEqual([await Register.get('a'), (await Leader.observe('a').next()).value?.value], [[1], [1]]);
+      assert.deepEqual([await kv.get('a'), (await leader.observe('a').next()).value?.value], [[1], [1]]);
     }),
   ));
 

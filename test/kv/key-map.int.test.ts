@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Admission } from '../../kv/bucket/admission.ts';
-import { Paxtor, PaxosKV, Register } from '../../kv/index.ts';
+import { kv, PaxosKV, withLock, withLocks } from '../../kv/index.ts';
 import { KeyMap } from '../../kv/key-map.ts';
 import { createPut } from '../../kv/paxos/operation.ts';
 import { Random } from '../../kv/testing/random.ts';
@@ -51,11 +51,11 @@ test('no Map or Set of the store has many of them, whatever is done with them', 
     const use = async (key: string): Promise<void> => {
       const watch = PaxosKV.watch(key)[Symbol.asyncIterator]();
       await Promise.all([watch.next(), PaxosKV.put(key, 0, { pid }), PaxosKV.put([key], 0, { key })]);
-      await Paxtor.withLock(key, () => Register.change<number>({ key }, (count) => (count ?? 0) + 1));
+      await withLock(key, () => kv.update<number>({ key }, (count) => (count ?? 0) + 1));
       await watch.return?.();
     };
     await Promise.all([n1, n2].map((node) => node.run(() => Promise.all(keys.map(use)))));
-    await n1.run(() => Paxtor.withLocks(keys, () => null));
+    await n1.run(() => withLocks(keys, () => null));
     cluster.crash(n3);
     await cluster.restart(n3);
     await cluster.advance(10_000);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
-import { PaxosKV, redis, Register, waitForBucket } from '../../kv/index.ts';
+import { kv, PaxosKV, redis, waitForBucket } from '../../kv/index.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
@@ -47,7 +47,7 @@ test('a simulated Redis server answers as a real one does', { skip: skipWithoutR
     node.run(async () => {
       await waitForBucket(bucket);
       await PaxosKV.put(key, 'ä\0ÿ', { ...PATIENT, until: PaxosKV.now() + 600_000 });
-      await Register.change('count', (count: number | null) => (count ?? 0) + 1, PATIENT);
+      await kv.update('count', (count: number | null) => (count ?? 0) + 1, PATIENT);
       await PaxosKV.keys({ bucket });
     });
   const hasRun = (script: string): boolean => all.some(({ answers }) => answers.some((one) => one.script === script));

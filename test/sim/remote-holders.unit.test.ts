@@ -23,7 +23,7 @@ for (const unheardMs of [100, 350])
     const hold = ({ signal }: { readonly signal: AbortSignal }): Promise<void> =>
       new Promise(() => signal.addEventListener('abort', () => (lostMs = world.nowMs)));
     assert.ok(node);
-    node.run(() => system.Paxtor.withLock('lock', hold)).catch(() => undefined);
+    node.run(() => system.withLock('lock', hold)).catch(() => undefined);
     await pass(1000);
     const holds = system.localBucket(node.scheduler, system.LOCK_BUCKET)?.locks as Holds;
     const { heartbeat } = holds;

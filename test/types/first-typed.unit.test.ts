@@ -1,6 +1,6 @@
 /** What somebody who knows OTP types first has to compile. The compiler is the test. */
 import { test } from 'node:test';
-import { Paxtor, Register } from '../../kv/index.ts';
+import { kv, Paxtor } from '../../kv/index.ts';
 import type { Pid } from '../../runtime/index.ts';
 import { DynamicSupervisor, GenServer, Supervisor, type Call, type SupervisorInit } from '../../supervisors/index.ts';
 
@@ -54,9 +54,9 @@ async function trees(): Promise<void> {
 }
 
 async function registers(): Promise<unknown> {
-  const visits: number = await Register.change<number>('visits', (n) => (n ?? 0) + 1);
+  const visits: number = await kv.update<number>('visits', (n) => (n ?? 0) + 1);
   // @ts-expect-error it may have ended
-  const left: number = await Register.change<number>('left', (n) => (n === null ? null : n - 1));
+  const left: number = await kv.update<number>('left', (n) => (n === null ? null : n - 1));
   return [visits, left];
 }
 

@@ -4,8 +4,8 @@
 import { test } from 'node:test';
 import {
   CASPaxos,
+  kv,
   PaxosKV,
-  Register,
   Versions,
   type GetResult,
   type PutResult,
@@ -50,9 +50,9 @@ async function results(pid: Pid): Promise<void> {
   await PaxosKV.put('user', 1, { pid: 'n1' });
   // @ts-expect-error there is no such word
   await PaxosKV.put('user', 1, { noQuorum: 'wait' });
-  await Register.set('user', 1, { pid });
+  await kv.set('user', 1, { pid });
   // @ts-expect-error a register rejects without a quorum, or waits
-  await Register.set('user', 1, { noQuorum: 'return' });
+  await kv.set('user', 1, { noQuorum: 'return' });
   const keys = await PaxosKV.keys();
   assertType<Equal<typeof keys, unknown[]>>();
   const strict = await PaxosKV.keys({ strict: true });
@@ -70,9 +70,9 @@ async function changes(): Promise<void> {
   await CASPaxos.changeQuery<number, number>('n', () => 'one', show);
   // @ts-expect-error a change is synchronous
   await CASPaxos.changeQuery<number, number>('n', () => Promise.resolve(1), show);
-  const visits = await Register.change<number>('n', (n) => (n ?? 0) + 1);
+  const visits = await kv.update<number>('n', (n) => (n ?? 0) + 1);
   assertType<Equal<typeof visits, number>>();
-  const last = await Register.get<User>('l');
+  const last = await kv.get<User>('l');
   assertType<Equal<typeof last, User | null>>();
   const version = await Versions.append('log', 'line');
   assertType<Equal<typeof version, Version<string>>>();

@@ -55,7 +55,7 @@ export interface Scheduled {
  * wherever the first instance has its hands free. Every instance of the program calls it, with the same name.
  *
  * ```ts
- * Schedule.start('report', '0 6 * * *', async ({ tick, signal }) => sendReport(tick, { signal }), {
+ * cron('report', '0 6 * * *', async ({ tick, signal }) => sendReport(tick, { signal }), {
  *   timeZone: 'Europe/Berlin',
  * });
  * ```
@@ -74,7 +74,7 @@ export interface Scheduled {
  * @throws `invalid_value`, `no_node`, `no_bucket` where the node keeps no locks
  */
 function start(name: string, when: string | number, job: Job, options: ScheduleOptions = {}): Scheduled {
-  const of = 'Schedule.start';
+  const of = 'cron';
   assertName(of, name);
   if (typeof job !== 'function')
     accepted(of, invalid('job', 'takes a name, the times, and a function to run at each tick'));
@@ -121,25 +121,25 @@ function replaceFormer(at: Scheduler, name: string, next: Started): void {
 /**
  * No ticks until `resume`, on any instance; a run that goes on is not touched. What is planned meanwhile is not missed.
  * Waits for a quorum, and for the bucket of `keptIn` if the schedule has not yet read its copy there. Rejects with
- * `invalid_value` when there is no such schedule, else as `Register.change` does.
+ * `invalid_value` when there is no such schedule, else as `kv.update` does.
  *
  * ```ts
- * await Schedule.pause('report');
+ * await cron.pause('report');
  * ```
  */
 async function pause(name: string): Promise<void> {
-  await changed('Schedule.pause', name, (record, nowMs) => pauseOrResume(record, true, nowMs));
+  await changed('cron.pause', name, (record, nowMs) => pauseOrResume(record, true, nowMs));
 }
 
 /**
  * Goes on with the next tick. Rejects as `pause` does.
  *
  * ```ts
- * await Schedule.resume('report');
+ * await cron.resume('report');
  * ```
  */
 async function resume(name: string): Promise<void> {
-  await changed('Schedule.resume', name, (record, nowMs) => pauseOrResume(record, false, nowMs));
+  await changed('cron.resume', name, (record, nowMs) => pauseOrResume(record, false, nowMs));
 }
 
 /**
@@ -148,7 +148,7 @@ async function resume(name: string): Promise<void> {
  * for up to ten seconds.
  *
  * ```ts
- * const { outcome, error } = await Schedule.run('report'); // 'done', or 'failed' and why
+ * const { outcome, error } = await cron.run('report'); // 'done', or 'failed' and why
  * ```
  *
  * Rejects as `pause` does, with `aborted` when `signal` is aborted (the run is not), and with `unknown` when the
@@ -163,7 +163,7 @@ function run(name: string, options: Pick<WatchOptions, 'signal'> = {}): Promise<
 }
 
 async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Promise<PastTick> {
-  const of = 'Schedule.run';
+  const of = 'cron.run';
   const unknown = findUnknownOption(options, ['signal']);
   if (unknown !== null) throw refuseOption(of, unknown.name, unknown.text);
   const at = runningScheduler() ?? (await refuseNoNode());
@@ -186,7 +186,7 @@ async function runOnce(name: string, options: Pick<WatchOptions, 'signal'>): Pro
       `${of}: ${name} runs again when this run, which asked for it, has ended`,
     );
   const over = new AbortController();
-  void tellIfUntaken(at, name, over.signal, (why) => tellTrouble(at, 'schedule_error', `Schedule.run waits: ${why}`));
+  void tellIfUntaken(at, name, over.signal, (why) => tellTrouble(at, 'schedule_error', `cron.run waits: ${why}`));
   return endOf(name, id, options).finally(() => over.abort());
 }
 
@@ -225,7 +225,7 @@ async function endOf(name: string, id: string, options: Pick<WatchOptions, 'sign
       throw new StoreError(
         'unknown',
         'unknown',
-        `Schedule.run: ${name} has run so often since that its past no longer has this run`,
+        `cron.run: ${name} has run so often since that its past no longer has this run`,
       );
   }
   throw options.signal?.aborted ? aborted('unknown') : stopped(LOCK_BUCKET, 'unknown');
@@ -237,13 +237,13 @@ async function endOf(name: string, id: string, options: Pick<WatchOptions, 'sign
  * has to be given when the cluster has begun anew since the schedule was last started.
  *
  * ```ts
- * await Schedule.remove('report');
+ * await cron.remove('report');
  * ```
  */
 function remove(name: string, options: Pick<ScheduleOptions, 'keptIn'> = {}): Promise<boolean> {
-  assertName('Schedule.remove', name);
+  assertName('cron.remove', name);
   const unknown = findUnknownOption(options, ['keptIn']);
-  if (unknown !== null) throw refuseOption('Schedule.remove', unknown.name, unknown.text);
+  if (unknown !== null) throw refuseOption('cron.remove', unknown.name, unknown.text);
   return removeRecord(name, options.keptIn);
 }
 
@@ -251,7 +251,7 @@ function remove(name: string, options: Pick<ScheduleOptions, 'keptIn'> = {}): Pr
  * All schedules of the cluster, by name: when they come next, what runs, and what became of the last ticks.
  *
  * ```ts
- * for (const { name, next, past } of await Schedule.list()) console.log(name, next, past.at(-1)?.outcome);
+ * for (const { name, next, past } of await cron.list()) console.log(name, next, past.at(-1)?.outcome);
  * ```
  *
  * Rejects with `no_quorum` when fewer than a quorum of the members answer, `timeout` when a thread of this node stands
@@ -259,7 +259,7 @@ function remove(name: string, options: Pick<ScheduleOptions, 'keptIn'> = {}): Pr
  */
 async function list(): Promise<ScheduleStatus[]> {
   const at = runningScheduler() ?? (await refuseNoNode());
-  const ofSchedules = accepted('Schedule.list', createPrefix(tuple(SCHEDULE), 'prefix'));
+  const ofSchedules = accepted('cron.list', createPrefix(tuple(SCHEDULE), 'prefix'));
   const cells = await collectCells(at, LOCK_BUCKET, ofSchedules);
   if (cells === null) return refuseUnanswered(at, LOCK_BUCKET);
   const read = (key: Key): Promise<ScheduleRecord | null> => getRecord(decodeKey(key));
@@ -270,14 +270,13 @@ async function list(): Promise<ScheduleStatus[]> {
     .sort((one, other) => (one.name < other.name ? -1 : 1));
 }
 
-export const Schedule: {
-  readonly start: typeof start;
+export const cron: typeof start & {
   readonly pause: typeof pause;
   readonly resume: typeof resume;
   readonly run: typeof run;
   readonly remove: typeof remove;
   readonly list: typeof list;
-} = { start, pause, resume, run, remove, list };
+} = Object.assign(start, { pause, resume, run, remove, list });
 
 async function changed(
   of: string,

@@ -46,7 +46,7 @@ const BARRED = [
   ['write_once', 'somebody has put a value for good in its place: give it another name'],
   [
     'bad_frame',
-    'somebody has written what cannot be read in its place or that of its copy: Schedule.remove lets it begin anew',
+    'somebody has written what cannot be read in its place or that of its copy: cron.remove lets it begin anew',
   ],
 ] as const;
 

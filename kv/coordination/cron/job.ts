@@ -125,7 +125,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, told:
 }
 
 function underLock<T>(key: unknown, fn: LockedFunction<T, readonly Hold[] | null>): Promise<T> {
-  return runWithLocks('Schedule', [key], {}, fn, 'schedule');
+  return runWithLocks('cron', [key], {}, fn, 'schedule');
 }
 
 /** A run that the copy does not know of would be begun again when all nodes were lost. Null: it does not know. */

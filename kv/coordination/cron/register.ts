@@ -7,7 +7,7 @@ import { innerOf, nameAtom, tuple2, tuple3 } from '../../../runtime/internal.ts'
 import { StoreError, unlessUnreadable } from '../../errors.ts';
 import { LOCK_BUCKET } from '../../locks/messages.ts';
 import { untilKnown } from '../../server/until-known.ts';
-import { Register } from '../../keys/register.ts';
+import { kv } from '../../keys/kv.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { DUE_MAX, firstDropped, newerOf, type Past, type Plan, type ScheduleRecord, type Tick } from './record.ts';
 import { readRecord } from './read-record.ts';
@@ -54,7 +54,7 @@ export async function changeRecord(self: Self, name: string, step: Step): Promis
     return after === null || after === before ? after : { ...after, version: Math.max(after.version + 1, nowMs) };
   };
   const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
-  const record = await untilKnown(() => Register.change<ScheduleRecord>(recordKeyOf(name), change, options));
+  const record = await untilKnown(() => kv.update<ScheduleRecord>(recordKeyOf(name), change, options));
   const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...news];
   for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', code: `schedule_${level}`, text });
   return record;
@@ -70,7 +70,7 @@ export async function keepCopy(
   if (record === null || bucket === undefined) return null;
   const options = { bucket, noQuorum: 'retry', signal, timeoutMs } as const;
   const write = (): Promise<ScheduleRecord | null> =>
-    Register.change<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(readRecord(copy), record), options);
+    kv.update<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(readRecord(copy), record), options);
   try {
     return await (timeoutMs === Infinity ? untilKnown(write) : write());
   } catch (error) {
@@ -85,24 +85,24 @@ export async function findCopy(
   { keptIn: bucket }: Plan,
 ): Promise<ScheduleRecord | null> {
   if (bucket === undefined) return null;
-  return readRecord(await Register.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }));
+  return readRecord(await kv.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }));
 }
 
 export function getRecord(key: unknown): Promise<ScheduleRecord | null> {
-  return Register.get(key, { bucket: LOCK_BUCKET }).then(readRecord, unlessUnreadable);
+  return kv.get(key, { bucket: LOCK_BUCKET }).then(readRecord, unlessUnreadable);
 }
 
 /** With its copy. Resolves to whether there was one. */
 export async function removeRecord(name: string, keptIn: string | undefined): Promise<boolean> {
   const key = recordKeyOf(name);
   const bucket = keptIn ?? (await getRecord(key))?.plan.keptIn;
-  const wasKept = bucket !== undefined && (await Register.delete(key, { bucket }));
-  return (await Register.delete(key, { bucket: LOCK_BUCKET })) || wasKept;
+  const wasKept = bucket !== undefined && (await kv.delete(key, { bucket }));
+  return (await kv.delete(key, { bucket: LOCK_BUCKET })) || wasKept;
 }
 
 /** One that nobody keeps up any more must not be believed later. */
 export async function dropCopy({ signal }: Self, name: string, bucket: string): Promise<void> {
-  await Register.delete(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }).catch(unlessOfStore);
+  await kv.delete(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }).catch(unlessOfStore);
 }
 
 /** For work that others do when the store of this node has ended, or that waits for a record that can be read. */

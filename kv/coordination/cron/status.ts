@@ -40,7 +40,7 @@ export interface PastTick {
 export const UNTAKEN_MS = 10_000;
 
 export function explainUntaken(name: string): string {
-  return `no instance seems to have started schedule ${name}; start one, or forget it by Schedule.remove`;
+  return `no instance seems to have started schedule ${name}; start one, or forget it by cron.remove`;
 }
 
 export function statusOf(record: ScheduleRecord): ScheduleStatus {

@@ -20,7 +20,7 @@ import { unlessUnreadable, type StoreError } from '../../errors.ts';
 import type { Hold } from '../../locks/hold.ts';
 import { LOCK_BUCKET } from '../../locks/messages.ts';
 import { untilKnown } from '../../server/until-known.ts';
-import { Register } from '../../keys/register.ts';
+import { kv } from '../../keys/kv.ts';
 import { castTo, CLUSTER } from '../../server/cast.ts';
 import { keptKeyOf } from './messages.ts';
 import type { Job } from './spec.ts';
@@ -77,7 +77,7 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
     if (lost > 0)
       say(`casts to ${describeValue(key)} are lost, ${lost} in all: they do not fit beside what it handed over`);
     const options = { ...IN_STORE, holding: hold, timeoutMs: WRITE_MS };
-    await untilKnown(() => Register.set(keptKeyOf(key), { ...left, casts }, options));
+    await untilKnown(() => kv.set(keptKeyOf(key), { ...left, casts }, options));
   } catch (error) {
     const { outcome, message } = error as StoreError;
     say(`what ${describeValue(key)} handed over ${outcome === 'unknown' ? 'may be' : 'is'} lost: ${message}`);
@@ -88,13 +88,13 @@ export async function keep(self: Self, hold: Hold, key: unknown, left: HandedOve
 export async function findKept(hold: Hold, { key, start }: Job): Promise<HandedOver | null> {
   // else a write of the one before may arrive after this read, and be found by the one after
   if (mayHandOver(start)) await isWritten(() => hold.fence(keptKeyOf(key), IN_STORE));
-  const found = await Register.get<HandedOver>(keptKeyOf(key), IN_STORE).catch(unlessUnreadable);
+  const found = await kv.get<HandedOver>(keptKeyOf(key), IN_STORE).catch(unlessUnreadable);
   return Array.isArray(found?.casts) ? found : null;
 }
 
 /** When the next one runs, and before anybody can use it: so nothing is handed over twice. False: it stays there. */
 export function forgetKept(hold: Hold, key: unknown): Promise<boolean> {
-  return isWritten(() => Register.delete(keptKeyOf(key), { ...IN_STORE, holding: hold }));
+  return isWritten(() => kv.delete(keptKeyOf(key), { ...IN_STORE, holding: hold }));
 }
 
 /** Only a class shows beforehand that it has no state to leave, and is spared a write at each start. */

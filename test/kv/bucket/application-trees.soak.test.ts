@@ -1,7 +1,7 @@
 /** Buckets in a tree of the application, which is stopped before its node: what deploys with new names do to them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bucket, PaxosKV, Register } from '../../../kv/index.ts';
+import { Bucket, kv, PaxosKV } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
 
@@ -34,7 +34,7 @@ class Programs {
   }
 
   async assertKept(name: string): Promise<void> {
-    const read = (): Promise<unknown> => Register.get(0, { ...JOBS, noQuorum: 'retry', timeoutMs: 120_000 });
+    const read = (): Promise<unknown> => kv.get(0, { ...JOBS, noQuorum: 'retry', timeoutMs: 120_000 });
     assert.ok((await this.cluster.node(name).run(read)) === VALUE, `it is lost: ${this.log}`);
   }
 }
@@ -64,7 +64,7 @@ function withDeploy(
     for (const [, successor] of turns) await cluster.stop(successor);
     for (const [old] of turns) await programs.startTree(old);
     for (const [old] of turns) await cluster.node(old).run(() => PaxosKV.waitForBucket('jobs'));
-    for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => Register.set(key, VALUE, JOBS));
+    for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => kv.set(key, VALUE, JOBS));
     await body(programs, turns);
   });
 }

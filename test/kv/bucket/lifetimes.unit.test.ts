@@ -1,7 +1,7 @@
 /** Registers that stand for somebody being there: they last as long as they are said to, and no longer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV, Register } from '../../../kv/index.ts';
+import { kv, PaxosKV } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 
 test('a compareAndSet of the same value renews its lifetime; who finds another owner leaves it', () =>
@@ -9,10 +9,10 @@ test('a compareAndSet of the same value renews its lifetime; who finds another o
     const [n1] = cluster.nodes;
     await n1.run(async () => {
       const longer = { until: PaxosKV.now() + 60_000 };
-      for (const key of ['renewed', 'left']) await Register.set(key, 'anna', { until: PaxosKV.now() + 1000 });
-      assert.equal(await Register.compareAndSet('renewed', 'anna', 'anna', longer), true);
-      assert.equal(await Register.compareAndSet('left', 'bert', 'bert', longer), false);
-      assert.equal(await Register.change('left', (owner) => owner ?? 'bert', longer), 'anna');
+      for (const key of ['renewed', 'left']) await kv.set(key, 'anna', { until: PaxosKV.now() + 1000 });
+      assert.equal(await kv.compareAndSet('renewed', 'anna', 'anna', longer), true);
+      assert.equal(await kv.compareAndSet('left', 'bert', 'bert', longer), false);
+      assert.equal(await kv.update('left', (owner) => owner ?? 'bert', longer), 'anna');
     });
     await cluster.advance(2000);
     assert.deepEqual(await n1.run(() => PaxosKV.keys()), ['renewed']);
@@ -21,12 +21,12 @@ test('a compareAndSet of the same value renews its lifetime; who finds another o
 test('on disk a key that a node has bound to itself outlives restarts of others, and not one of all', () =>
   simulate({ storage: 'disk', seeds: 3 }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
-    await n1.run(() => Register.set('here', 1, { node: n1.quorate.node.name }));
+    await n1.run(() => kv.set('here', 1, { node: n1.quorate.node.name }));
     const after = async (...nodes: (typeof n1)[]): Promise<unknown> => {
       for (const node of nodes) cluster.crash(node);
       await Promise.all(nodes.map((node) => cluster.restart(node)));
       await cluster.advance(5000);
-      return n2.run(() => Register.get('here'));
+      return n2.run(() => kv.get('here'));
     };
     assert.deepEqual([await after(n2), await after(n3), await after(n1, n2, n3)], [1, 1, null]);
   }));

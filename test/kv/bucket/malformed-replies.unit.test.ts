@@ -13,6 +13,7 @@ import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { GenServer, type From } from '../../../supervisors/index.ts';
 import { CHOSEN } from '../kit/chosen.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { kvOf } from '../kit/bound.ts';
 
 const ALONE = { clusterSize: 1, join: () => [] };
 const KEY = canonicalKey('key', true);
@@ -44,9 +45,9 @@ test('a member catches up from the next one when a list is faulty', (t) =>
 
 test('a watch that is fed wrongly has a gap, and goes on', () =>
   withInside(async (cluster) => {
-    const { node, registers } = await cluster.start(1, ALONE);
+    const { node } = await cluster.start(1, ALONE);
     await node.run(() => PaxosKV.waitForBucket('PaxosKV'));
-    await registers.set('key', 1);
+    await kvOf({ node }).set('key', 1);
     const seen: unknown[] = [];
     node.spawn(async () => {
       for await (const event of PaxosKV.watch('key')) seen.push(event.kind === 'value' ? event.value : event.kind);
@@ -55,7 +56,7 @@ test('a watch that is fed wrongly has a gap, and goes on', () =>
     for (const { pid } of node.scheduler.processes())
       node.send(pid, learnedTerm(1, [{ kind: 'cell', key: NO_KEY, cell: CHOSEN.cell }]));
     await eventually(() => seen.length === 2);
-    await registers.set('key', 2);
+    await kvOf({ node }).set('key', 2);
     await eventually(() => seen.length === 3);
     assert.deepEqual(seen, [1, 'gap', 2]);
     await eventually(() => cluster.log.some((line) => line.includes(`Learner of ${cluster.name(1)} fed it wrongly`)));

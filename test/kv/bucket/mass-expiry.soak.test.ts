@@ -5,7 +5,7 @@ import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import type { BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
-import { PaxosKV, Register, type PutOptions } from '../../../kv/index.ts';
+import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { simulate, type TestCluster, type TestNode } from '../../../kv/testing/index.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
@@ -18,7 +18,7 @@ const bucketOf = (node: TestNode): Promise<BucketContext> =>
   node.run((self) => localBucket(innerOf(self).scheduler, 'PaxosKV') as BucketContext);
 
 const setAll = (node: TestNode, options: Pick<PutOptions, 'pid' | 'node'>): Promise<unknown> =>
-  node.run(() => Promise.all(KEYS.map((key) => Register.set(key, 0, options))));
+  node.run(() => Promise.all(KEYS.map((key) => kv.set(key, 0, options))));
 
 const keysLeft = (cluster: TestCluster): Promise<unknown[]> => cluster.node('n1').run(() => PaxosKV.keys());
 
@@ -56,7 +56,7 @@ test('one that gets another lifetime before its turn stays', () =>
     await setAll(n1, { pid });
     await n1.run((self) => {
       self.exit(pid, Exit.kill);
-      return Register.set(1500, 1, { node: self.node });
+      return kv.set(1500, 1, { node: self.node });
     });
     await cluster.advance(5000);
     assert.deepEqual(await keysLeft(cluster), [1500]);

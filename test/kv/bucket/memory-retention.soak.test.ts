@@ -6,15 +6,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
-import {
-  Bucket,
-  PaxosKV,
-  Register,
-  Schedule,
-  startQuorate,
-  type Quorate,
-  type QuorateOptions,
-} from '../../../kv/index.ts';
+import { Bucket, cron, kv, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
 import { accepted, encodeKey } from '../../../kv/key.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { storageAt } from '../../../kv/storage/replica.ts';
@@ -22,6 +14,7 @@ import { Supervisor } from '../../../supervisors/index.ts';
 import { heapKept, memoryKept } from '../../kit/heap.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 let count = 0;
@@ -68,9 +61,7 @@ test('not the values of buckets that are gone, but for the last', async (t) => {
     await node.run(async () => {
       const tree = await Bucket.startLink({ bucket });
       await PaxosKV.waitForBucket(bucket);
-      await Promise.all(
-        Array.from({ length: 100 }, (_, key) => Register.change(key, () => 'x'.repeat(20_000), { bucket })),
-      );
+      await Promise.all(Array.from({ length: 100 }, (_, key) => kv.update(key, () => 'x'.repeat(20_000), { bucket })));
       await Supervisor.stop(tree);
     });
     return heapKept();
@@ -84,9 +75,9 @@ test('not the values of buckets that are gone, but for the last', async (t) => {
 test('for a new schedule that is being paused nothing of all the others', async (t) => {
   await start(t);
   const names = Array.from({ length: 600 }, (_, i) => `tenant ${i}`);
-  for (const name of names) Schedule.start(name, '@yearly', () => undefined);
+  for (const name of names) cron(name, '@yearly', () => undefined);
   const before = heapKept();
-  const paused = names.map((name) => Schedule.pause(name));
+  const paused = names.map((name) => cron.pause(name));
   const bytes = (heapKept() - before) / names.length;
   await Promise.all(paused);
   assert.ok(bytes < 10_000, `${bytes} bytes for each`);
@@ -94,16 +85,19 @@ test('for a new schedule that is being paused nothing of all the others', async 
 
 test('only so much for its disk; a write that finds no room is made again', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-swamped-'));
-  const { node, kv } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV' }] });
+  const { node } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV' }] });
   t.after(() => rmSync(dataDir, { recursive: true }));
-  await kv.put('large', 'x'.repeat(1e6));
+  await paxosKvOf({ node }).put('large', 'x'.repeat(1e6));
   const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor ?? assert.fail();
   const { epoch, clock } = acceptor.core;
   const key = accepted('key', encodeKey('large'));
   const ballot = { epoch, round: clock + 1, proposer: 7 };
   for (let i = 0; i < 400; i++) acceptor.local({ kind: 'prepare', epoch, key, ballot, fast: null });
   assert.equal(Math.floor((storageAt(node.scheduler)?.pendingBytes ?? 0) / 2 ** 20), 256);
-  assert.deepEqual(await kv.put('next', 1, { timeoutMs: 120_000, noQuorum: 'retry' }), { ok: true, value: 1 });
+  assert.deepEqual(await paxosKvOf({ node }).put('next', 1, { timeoutMs: 120_000, noQuorum: 'retry' }), {
+    ok: true,
+    value: 1,
+  });
 });
 
 test('what was missed is fetched no quicker than the own disk takes it', async (t) => {

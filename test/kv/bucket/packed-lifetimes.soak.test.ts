@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BoundKeys } from '../../../kv/bucket/acceptor/bound-keys.ts';
-import { PaxosKV, Register, type PutOptions } from '../../../kv/index.ts';
+import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
 
@@ -28,7 +28,7 @@ for (const [what, happen] of Object.entries(MEANWHILE)) {
     simulate(ONE_SEAT, async (cluster) => {
       const [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
       const pid = await n2.run((self) => self.spawn((own) => own.receive()));
-      await n1.run(() => Register.set('root', 0));
+      await n1.run(() => kv.set('root', 0));
       const until = cluster.now.getTime() + 120_000;
       await putAll(cluster, (key) => [{ pid }, { key: 'root' }, { until }, { node: pid.node }][key % 4]);
       const leftAfter = async (done: unknown): Promise<number> => {
@@ -38,7 +38,7 @@ for (const [what, happen] of Object.entries(MEANWHILE)) {
       };
       assert.equal(await leftAfter(happen(cluster)), 4);
       assert.equal(await leftAfter(n2.run((self) => self.exit(pid, Exit.kill))), 3);
-      assert.equal(await leftAfter(n1.run(() => Register.delete('root'))), 2);
+      assert.equal(await leftAfter(n1.run(() => kv.delete('root'))), 2);
       assert.equal(await leftAfter(cluster.advance(until - cluster.now.getTime())), 1);
       assert.equal(await leftAfter(cluster.stop(n2)), 0);
     }));
@@ -48,9 +48,9 @@ test('times that are far off are kept to the tenth of a second, also when one wa
   simulate({ nodes: 1, clusterSize: 1, locks: false, storage: 'memory' }, async (cluster) => {
     const n1 = cluster.node('n1');
     const firstMs = cluster.now.getTime() + 1_500_000;
-    await n1.run(() => Register.set('later', 0, { until: firstMs }));
+    await n1.run(() => kv.set('later', 0, { until: firstMs }));
     await putAll(cluster, (key) => ({ until: firstMs + key * 200 }));
-    await n1.run(() => Register.set('later', 1, { until: firstMs + 1_000_000 }));
+    await n1.run(() => kv.set('later', 1, { until: firstMs + 1_000_000 }));
     for (const ended of [0, 1, 2, 777, KEYS.length]) {
       await cluster.advance(firstMs + ended * 200 - 100 - cluster.now.getTime());
       assert.equal((await n1.run(() => PaxosKV.keys())).length, KEYS.length - ended + 1);
@@ -72,8 +72,8 @@ test('a member that merges does not take a key that has not come yet for gone', 
       await Promise.all(
         KEYS.slice(0, 500).map((key) => PaxosKV.put(key, 0).then(() => PaxosKV.put([key], 0, { key }))),
       );
-      await Register.set('raises the floor', 0);
-      await Register.delete('raises the floor');
+      await kv.set('raises the floor', 0);
+      await kv.delete('raises the floor');
     });
     await cluster.advance(20_000);
     assert.equal(await restartInTurn(cluster), 1000);
@@ -109,13 +109,13 @@ test('a key ends with another whose end a member has missed, while the third is 
     const n2 = cluster.node('n2');
     const children = KEYS.slice(0, 8);
     await n2.run(async () => {
-      await Register.set('parent', 1);
+      await kv.set('parent', 1);
       for (const child of children) await PaxosKV.put(child, 1, { key: 'parent' });
     });
     await cluster.advance(500);
     cluster.cut('n3');
     await cluster.advance(20_000);
-    await n2.run(() => Register.delete('parent'));
+    await n2.run(() => kv.delete('parent'));
     cluster.crash('n1');
     await cluster.advance(100);
     cluster.heal();

@@ -5,7 +5,7 @@ import { AcceptorEngine } from '../../../kv/bucket/acceptor/acceptor-engine.ts';
 import { beatenTerm, type Beat } from '../../../kv/bucket/beats.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import { pushReply, replyTerm, type RequestBatch } from '../../../kv/bucket/wire.ts';
-import { PaxosKV, Paxtor, type Quorate } from '../../../kv/index.ts';
+import { PaxosKV, Paxtor, withLock, type Quorate } from '../../../kv/index.ts';
 import type { Holds } from '../../../kv/locks/holds.ts';
 import { LOCK_BUCKET } from '../../../kv/locks/messages.ts';
 import { fieldsOf } from '../../../kv/storage/fields.ts';
@@ -67,9 +67,7 @@ for (const forgery of FORGERIES) {
         const holds = localBucket(node.scheduler, LOCK_BUCKET)?.locks as Holds;
         return holds.heartbeat.leftMs({ sinceMs: -Infinity, doubters: null }) > 0;
       };
-      const holding = node.run(() =>
-        Paxtor.withLock('lock', ({ signal }) => eventually(() => signal.aborted || isHeard())),
-      );
+      const holding = node.run(() => withLock('lock', ({ signal }) => eventually(() => signal.aborted || isHeard())));
       await (forgery.counts ? holding : assert.rejects(holding, { code: 'lock_lost' }));
     }));
 }

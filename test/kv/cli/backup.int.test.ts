@@ -49,24 +49,24 @@ const LATER = Date.now() + 3_600_000;
 const FILL = `
   await put(tuple(atom('binary'), 1n << 70n), new Uint8Array([0, 10, 255]));
   await put('order', 1, { bucket: 'Orders' });
-  await Register.set('session', 'anna', { until: ${LATER} });
+  await kv.set('session', 'anna', { until: ${LATER} });
   await put('chain0', 0, { key: 'session' });
   for (let i = 1; i < 8; i++) await put('chain' + i, i, { key: 'chain' + (i - 1) });
-  await Register.set('left', 1);
-  await Register.set('right', 2, { key: 'left' });
-  await Register.touch('left', { key: 'right' });
+  await kv.set('left', 1);
+  await kv.set('right', 2, { key: 'left' });
+  await kv.touch('left', { key: 'right' });
   await put('ofPid', 1, { pid: self().pid });
   await put('ofNode', 1, { node: quorate.node.name });
   await put('childOfPid', 1, { key: 'ofPid' });
-  await Register.set('grandchildOfPid', 1, { key: 'childOfPid' });
+  await kv.set('grandchildOfPid', 1, { key: 'childOfPid' });
   for (const entry of ['a', 'b']) await Versions.append('log', entry);
   await once('migration', () => 'first');
-  Schedule.start('report', '@yearly', () => undefined);
-  await Schedule.resume('report');
-  await Schedule.run('report');
-  for (let i = 0; i < 500; i++) await Paxtor.withLock('stock', () => undefined);
-  await Register.set('stock', 5, { holding: await Paxtor.lock('stock') });
-  await Leader.campaign('boss', 'old');`;
+  cron('report', '@yearly', () => undefined);
+  await cron.resume('report');
+  await cron.run('report');
+  for (let i = 0; i < 500; i++) await withLock('stock', () => undefined);
+  await kv.set('stock', 5, { holding: await Paxtor.lock('stock') });
+  await leader.campaign('boss', 'old');`;
 
 test('a restore keeps values, key types and lifetimes', async (context) => {
   const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
@@ -75,9 +75,9 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   assert.deepEqual((await succeed(source, 'backup', file))['buckets'], ['Orders', 'PaxosKV', 'Paxtor']);
 
   await assertRefused(target, file, /Orders/);
-  await target.run(`${START_BUCKET} await Register.set('mine', 1);`);
+  await target.run(`${START_BUCKET} await kv.set('mine', 1);`);
   await assertRefused(target, file, /PaxosKV/);
-  await target.run(`await Register.delete('mine'); await Paxtor.lock('a lock is not data');`);
+  await target.run(`await kv.delete('mine'); await Paxtor.lock('a lock is not data');`);
   const truncated = `${file}.truncated`;
   writeFileSync(truncated, readFileSync(file).subarray(0, -100));
   assert.equal((await target.machine.run(['restore', truncated])).status, EXIT_CODES.state.code);
@@ -87,26 +87,26 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   assert.deepEqual({ restored, expired, conflicting }, { restored: 19, expired: 1, conflicting: 0 });
   await assertRefused(target, file, /Orders/);
   const expectations: Record<string, unknown> = {
-    [`[...await Register.get(tuple(atom('binary'), 1n << 70n))]`]: [0, 10, 255],
-    [`Register.set('order', 2, { bucket: 'Orders' }).catch(({ code }) => code)`]: 'write_once',
-    [`Promise.all(['chain7', 'left', 'right'].map((key) => Register.get(key)))`]: [7, 1, 2],
-    [`Promise.all(['ofPid', 'ofNode', 'childOfPid', 'grandchildOfPid'].map((key) => Register.get(key)))`]:
+    [`[...await kv.get(tuple(atom('binary'), 1n << 70n))]`]: [0, 10, 255],
+    [`kv.set('order', 2, { bucket: 'Orders' }).catch(({ code }) => code)`]: 'write_once',
+    [`Promise.all(['chain7', 'left', 'right'].map((key) => kv.get(key)))`]: [7, 1, 2],
+    [`Promise.all(['ofPid', 'ofNode', 'childOfPid', 'grandchildOfPid'].map((key) => kv.get(key)))`]:
       Array(4).fill(null),
     [`Versions.append('log', 'c')`]: { ver: 3, value: 'c' },
     [`once('migration', () => 'second')`]: 'first',
-    [`(await Schedule.list()).map(({ name, past }) => [name, past.length])`]: [['report', 1]],
-    [`Paxtor.withLock('stock', { timeoutMs: 60000 }, (holding) => Register.change('stock', (n) => n + 1, { holding }))`]: 6,
+    [`(await cron.list()).map(({ name, past }) => [name, past.length])`]: [['report', 1]],
+    [`withLock('stock', { timeoutMs: 60000 }, (holding) => kv.update('stock', (n) => n + 1, { holding }))`]: 6,
   };
   for (const [code, expected] of Object.entries(expectations))
     assert.deepEqual(await target.run(`return ${code}`), expected, code);
-  const observed = `const seen = Leader.observe('boss', { signal: AbortSignal.timeout(60000) }); const next = seen.next();
-    await Leader.campaign('boss', 'new'); return (await next).value?.value;`;
+  const observed = `const seen = leader.observe('boss', { signal: AbortSignal.timeout(60000) }); const next = seen.next();
+    await leader.campaign('boss', 'new'); return (await next).value?.value;`;
   assert.equal(await target.run(observed), 'new');
 
   await succeed(target, 'backup', file);
   assert.ok(readFileSync(file, 'utf8').includes(`"until":${LATER},`));
-  await target.run(`await Register.delete('session'); await Register.delete('left');`);
-  const areGone = `return await Register.get('chain7') === null && await Register.get('right') === null`;
+  await target.run(`await kv.delete('session'); await kv.delete('left');`);
+  const areGone = `return await kv.get('chain7') === null && await kv.get('right') === null`;
   await until(async () => (await target.run(areGone)) === true, 'bound keys to end with their parents');
 });
 
@@ -132,21 +132,21 @@ test('a backup during writes contains every write that was acknowledged before i
     globalThis.writers = counts.map(async (_, i) => {
       while (isWriting) {
         const { ver } = await Versions.append(i, 'entry');
-        counts[i] = await Register.set('count' + i, ver);
+        counts[i] = await kv.set('count' + i, ver);
       }
     });
-    while (counts.includes(0)) await Register.get('count0');`);
+    while (counts.includes(0)) await kv.get('count0');`);
   const before = (await source.run('return counts')) as number[];
   await succeed(source, 'backup', file);
   const after = (await source.run('isWriting = false; await Promise.all(writers); return counts')) as number[];
   await succeed(target, 'restore', file);
-  const countKeys = `return (await Promise.all(Array.from({ length: 3000 }, (_, i) => Register.get(i)))).filter((n, i) => n === i).length`;
+  const countKeys = `return (await Promise.all(Array.from({ length: 3000 }, (_, i) => kv.get(i)))).filter((n, i) => n === i).length`;
   assert.equal(await target.run(countKeys), 3000);
   for (const [i, least] of before.entries()) {
     const [count, latest, hasHistory] = (await target.run(`
       const ver = (await Versions.latest(${i}))?.ver ?? 0;
       const history = await Promise.all(Array.from({ length: ver }, (_, n) => Versions.get(${i}, n + 1)));
-      return [await Register.get('count${i}'), ver, !history.includes(null)];`)) as [number, number, boolean];
+      return [await kv.get('count${i}'), ver, !history.includes(null)];`)) as [number, number, boolean];
     const most = after[i] ?? 0;
     assert.ok(least < most, 'the writer ran during the backup');
     for (const value of [count, latest]) assert.ok(least <= value && value <= most, `${value} in ${least}..${most}`);
@@ -170,11 +170,11 @@ test('an interrupted restore can be run again, and an interrupted backup leaves 
   await run(`for await (const { kind } of PaxosKV.watch({ key: 0 })) if (kind === 'value') break;
     process.kill(${restore.child.pid}, 'SIGINT');`);
   assert.equal((await restore.ended).status, EXIT_CODES.interrupted.code);
-  assert.equal(await run(`await Register.set(0, 'newer'); return Register.get(14999)`), null);
+  assert.equal(await run(`await kv.set(0, 'newer'); return kv.get(14999)`), null);
   await assertRefused(cluster, other, /another backup/);
   const { restored, expired, conflicting } = await succeed(cluster, 'restore', file);
   assert.deepEqual({ restored, expired, conflicting }, { restored: 14_998, expired: 1, conflicting: 1 });
-  assert.deepEqual(await run(`return [await Register.get(0), (await keys()).length]`), ['newer', 14_999]);
+  assert.deepEqual(await run(`return [await kv.get(0), (await keys()).length]`), ['newer', 14_999]);
 
   const earlier = readFileSync(other);
   const hasTemporaryFile = (): boolean => readdirSync(machine.folder).some((name) => name.endsWith('.tmp'));

@@ -172,7 +172,7 @@ test('singletons are listed apart from locks, and released as these are', async 
 test('a string is not listed or released as the key that it looks like', async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
-  const hold = 'new Promise((held) => Paxtor.withLock(key, () => new Promise(held)).catch(String))';
+  const hold = 'new Promise((held) => withLock(key, () => new Promise(held)).catch(String))';
   await node.type(`(await Promise.all([42, '42', '7', 'true'].map((key) => ${hold}))).length`, /^4$/m);
   const names = async (): Promise<unknown> => (await machine.run(['locks'])).stdout.match(/^\S+/gm)?.toSorted();
   assert.deepEqual(await names(), ['"42"', '"7"', '"true"', '42']);

@@ -10,7 +10,7 @@ test('schedules are listed, run by hand, paused and resumed', async (context) =>
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   await node.type(`let fails = false`, /^/);
   await node.type(`const job = () => { if (fails) throw new Error('no database'); }`, /^/);
-  await node.type(`Schedule.start('report', '0 6 * * *', job, { timeZone: 'Europe/Berlin' }).name`, /report/);
+  await node.type(`cron('report', '0 6 * * *', job, { timeZone: 'Europe/Berlin' }).name`, /report/);
   const run = await machine.run(['schedules', 'run', 'report']);
   assert.match(
     run.stdout,
@@ -36,7 +36,7 @@ test('names and errors are printed without the characters that a terminal obeys'
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   const name = 'a\u001B[2J\u009B\u202E\nb';
   await node.type(`const name = decodeURI('${encodeURI(name)}')`, /^/);
-  await node.type(`Schedule.start(name, '@daily', () => Promise.reject(new Error(name))); 'scheduled'`, /scheduled/);
+  await node.type(`cron(name, '@daily', () => Promise.reject(new Error(name))); 'scheduled'`, /scheduled/);
   await node.type(`await Paxtor.lock(name); 'locked'`, /locked/);
   const asked = [['schedules', 'run', name], ['schedules'], ['locks'], ['locks', '--json']];
   const [run, schedules, locks, json] = await Promise.all(asked.map((words) => machine.run(words)));
@@ -50,15 +50,12 @@ test('names and errors are printed without the characters that a terminal obeys'
 test('a schedule that no instance runs any more is shown as overdue', async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
-  await node.type(
-    `const job = Schedule.start('left', '@daily', () => undefined); await Schedule.resume('left'); 'runs'`,
-    /runs/,
-  );
+  await node.type(`const job = cron('left', '@daily', () => undefined); await cron.resume('left'); 'runs'`, /runs/);
   assert.doesNotMatch((await machine.run(['schedules'])).stdout, /overdue/);
   // as if that was days ago
   const earlier = `(record) => ({ ...record, sinceMs: record.sinceMs - 2e8, decidedMs: record.decidedMs - 2e8 })`;
   await node.type(
-    `await job.stop(); await Register.change(tuple(atom('$schedule'), 'left'), ${earlier}, { bucket: 'Paxtor' }); 'gone'`,
+    `await job.stop(); await kv.update(tuple(atom('$schedule'), 'left'), ${earlier}, { bucket: 'Paxtor' }); 'gone'`,
     /gone/,
   );
   assert.match(

@@ -21,6 +21,7 @@ import { PlacedCounter } from '../../supervisors/placed-counter.ts';
 import { eventually, InsideCluster } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
 import { assertAnswer } from '../../kit/answers.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const cluster = new ThreeNodes();
 const { on } = cluster;
@@ -219,9 +220,9 @@ test('a node that has as many names as it may gets its store back, and stops in 
   member.node.killThread(member.node.systemThread);
   await refilled;
   await Promise.all([member.ready(), client.ready()]);
-  await member.kv.put('key', 1);
+  await paxosKvOf(member).put('key', 1);
   await member.stop();
-  assert.deepEqual(await client.kv.put('key', 2, { noQuorum: 'retry' }), { ok: true, value: 1 });
+  assert.deepEqual(await paxosKvOf(client).put('key', 2, { noQuorum: 'retry' }), { ok: true, value: 1 });
 });
 
 test('servers on worker threads and threads of their own have global names, and are called from there', async (t) => {

@@ -1,7 +1,7 @@
 /** Elections: one leads at a time, and all observe the same leaders in the same order. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Leader, Paxtor, type Leadership, type Proclaimed, type Quorate } from '../../../kv/index.ts';
+import { leader, Paxtor, withLock, type Leadership, type Proclaimed, type Quorate } from '../../../kv/index.ts';
 import { atom, Exit, tuple } from '../../../runtime/index.ts';
 import { eventually, settled } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
@@ -15,7 +15,7 @@ async function lead(number: number, name: string, value: unknown): Promise<{ lea
   return new Promise((resolve, reject) => {
     const pid = node.spawn(async (self) => {
       try {
-        const leadership = await Leader.campaign(name, value);
+        const leadership = await leader.campaign(name, value);
         resolve({ leadership, end: () => void node.run(async (other) => other.exit(pid, Exit.kill)) });
         await self.receive();
       } catch (error) {
@@ -29,7 +29,7 @@ async function lead(number: number, name: string, value: unknown): Promise<{ lea
 function observed(number: number, name: string, last: unknown): Promise<readonly Proclaimed[]> {
   return on(number, async () => {
     const all: Proclaimed[] = [];
-    for await (const one of Leader.observe(name)) {
+    for await (const one of leader.observe(name)) {
       all.push(one);
       if (one.value === last) break;
     }
@@ -42,7 +42,7 @@ test('one leads at a time; every node observes every leader, and what each says,
   let leading = 0;
   const campaigns = Array.from({ length: 18 }, async (_, i) =>
     on(1 + (i % 3), async () => {
-      await using leadership = await Leader.campaign('many', `${i}`);
+      await using leadership = await leader.campaign('many', `${i}`);
       leading += 1;
       assert.equal(leading, 1);
       await Promise.all([leadership.proclaim(`${i} again`), leadership.proclaim(`${i} still`)]);
@@ -50,7 +50,7 @@ test('one leads at a time; every node observes every leader, and what each says,
     }),
   );
   await Promise.all(campaigns);
-  await on(1, async () => (await Leader.campaign('many', 'end')).resign());
+  await on(1, async () => (await leader.campaign('many', 'end')).resign());
   const [first, ...others] = await Promise.all(everything);
   assert.ok(first !== undefined);
   for (const other of others) assert.deepEqual(other, first);
@@ -77,14 +77,14 @@ test('who observes is told of the present leader at first, and not of one that i
   const old = await lead(3, 'present', 'old');
   await old.leadership.proclaim('present');
   await on(2, async () => {
-    const events = Leader.observe('present');
+    const events = leader.observe('present');
     assert.equal((await events.next()).value?.value, 'present');
     const next = lead(1, 'present', 'next');
     old.end();
     assert.equal((await events.next()).value?.value, 'next');
     await (await next).leadership.resign();
-    const later = Leader.observe('present').next();
-    await on(1, () => Leader.campaign('present', 'last'));
+    const later = leader.observe('present').next();
+    await on(1, () => leader.campaign('present', 'last'));
     assert.equal((await later).value?.value, 'last');
     assert.equal((await events.next()).value?.value, 'last');
   });
@@ -92,7 +92,7 @@ test('who observes is told of the present leader at first, and not of one that i
 
 test('whoever loses the lock learns it, and cannot say anything any more', async () => {
   const { leadership } = await lead(1, 'robbed', 'first');
-  await Paxtor.withLock(tuple(atom('$leader'), 'robbed'), { steal: true }, () =>
+  await withLock(tuple(atom('$leader'), 'robbed'), { steal: true }, () =>
     eventually(() => leadership.hold.signal.aborted),
   );
   await assert.rejects(leadership.proclaim('too late'), { code: 'lock_lost' });
@@ -113,14 +113,14 @@ test('a leader whose node dies is followed by the next one', async () => {
 test('giving up, and a value that is too large, leave nobody waiting', async () => {
   const { leadership } = await lead(1, 'given up', 'first');
   await on(2, async () => {
-    await assert.rejects(Leader.campaign('given up', 1, { timeoutMs: 10 }), { code: 'timeout' });
-    await assert.rejects(Leader.campaign('given up', 'x'.repeat(20_000)), { code: 'invalid_value', message: /16384/ });
+    await assert.rejects(leader.campaign('given up', 1, { timeoutMs: 10 }), { code: 'timeout' });
+    await assert.rejects(leader.campaign('given up', 'x'.repeat(20_000)), { code: 'invalid_value', message: /16384/ });
     await assert.rejects(
       leadership.proclaim(() => 1),
       { code: 'invalid_value' },
     );
   });
-  const events = Leader.observe('given up');
+  const events = leader.observe('given up');
   assert.equal((await events.next()).value?.value, 'first');
   const pending = events.next();
   await events.return?.();

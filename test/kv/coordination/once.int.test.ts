@@ -1,7 +1,7 @@
 /** Many who wait in `once`, as the requests that come while a service migrates. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { once, Paxtor, type StoreError } from '../../../kv/index.ts';
+import { once, withLock, type StoreError } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { Exit } from '../../../runtime/index.ts';
 
@@ -72,7 +72,7 @@ test('one that has just got its lock is not ended by the beginning of a stop', (
       return 'done';
     };
     const begin = async (who: number): Promise<unknown> =>
-      outcomes.push(await Paxtor.withLock(who, () => work(who)).catch(codeOf));
+      outcomes.push(await withLock(who, () => work(who)).catch(codeOf));
     await cluster.node('n1').run(() => work(0));
     await cluster.node('n1').run(() => [1, 2, 3].forEach((who) => void begin(who)));
     await cluster.advance(50);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { CASPaxos, PaxosKV, Paxtor, Register, type Hold, type StoreError } from '../../../kv/index.ts';
+import { CASPaxos, kv, PaxosKV, Paxtor, withLock, type Hold, type StoreError } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import type { BucketContext } from '../../../kv/bucket/context.ts';
 import { LOCK_BUCKET, LOCK_SERVER } from '../../../kv/locks/messages.ts';
@@ -29,7 +29,7 @@ function fails(code: string): (error: unknown) => boolean {
 
 /** Takes the lock from whoever has it, and works under it. */
 function steal<T>(number: number, lock: unknown, fn: (hold: Hold) => Promise<T>): Promise<T> {
-  return on(number, () => Paxtor.withLock(lock, { steal: true }, fn));
+  return on(number, () => withLock(lock, { steal: true }, fn));
 }
 
 /**
@@ -54,7 +54,7 @@ async function whilePaused<T>(next: (hold: Hold) => Promise<unknown>, late: (hol
   };
   return on(1, async () => {
     let working: Promise<T> | null = null;
-    const locked = Paxtor.withLock(lock, (hold) => (working = work(hold)));
+    const locked = withLock(lock, (hold) => (working = work(hold)));
     // it hears of its loss as soon as it can
     await locked.catch((error: unknown) => assert.ok(hasCode(error, 'lock_lost') || working !== null, String(error)));
     return working as unknown as Promise<T>;
@@ -63,8 +63,8 @@ async function whilePaused<T>(next: (hold: Hold) => Promise<unknown>, late: (hol
 
 /** Every way to write a register. */
 const writes: Readonly<Record<string, (key: string, holding?: Hold) => Promise<unknown>>> = {
-  set: (key, holding) => Register.set(key, 'late', optionsOf(holding)),
-  change: (key, holding) => Register.change(key, () => 'late', optionsOf(holding)),
+  set: (key, holding) => kv.set(key, 'late', optionsOf(holding)),
+  change: (key, holding) => kv.update(key, () => 'late', optionsOf(holding)),
   changeQuery: (key, holding) =>
     CASPaxos.changeQuery(
       key,
@@ -72,9 +72,9 @@ const writes: Readonly<Record<string, (key: string, holding?: Hold) => Promise<u
       () => null,
       optionsOf(holding),
     ),
-  compareAndSet: (key, holding) => Register.compareAndSet(key, 'next', 'late', optionsOf(holding)),
-  delete: (key, holding) => Register.delete(key, optionsOf(holding)),
-  touch: (key, holding) => Register.touch(key, { ...optionsOf(holding), until: PaxosKV.now() + 60_000 }),
+  compareAndSet: (key, holding) => kv.compareAndSet(key, 'next', 'late', optionsOf(holding)),
+  delete: (key, holding) => kv.delete(key, optionsOf(holding)),
+  touch: (key, holding) => kv.touch(key, { ...optionsOf(holding), until: PaxosKV.now() + 60_000 }),
 };
 
 function optionsOf(holding: Hold | undefined): { readonly holding?: Hold } {
@@ -89,8 +89,8 @@ for (const way of ['here', 'elsewhere'] as const) {
         await going(way, () =>
           whilePaused(
             async (holding) => {
-              await Register.set(guarded, 'next', { holding });
-              await Register.set(bare, 'next', { holding });
+              await kv.set(guarded, 'next', { holding });
+              await kv.set(bare, 'next', { holding });
             },
             async (holding) => {
               await assert.rejects(write(guarded, holding), fails('fenced'));
@@ -98,14 +98,14 @@ for (const way of ['here', 'elsewhere'] as const) {
             },
           ),
         );
-        assert.equal(await Register.get(guarded), 'next');
-        if (name !== 'touch') assert.notEqual(await Register.get(bare), 'next');
+        assert.equal(await kv.get(guarded), 'next');
+        if (name !== 'touch') assert.notEqual(await kv.get(bare), 'next');
       });
     }
 
     test('is shut out before the next one has written anything, and where nothing is yet', async () => {
       const [there, fresh] = [newKey(), newKey()];
-      await Register.set(there, 'before');
+      await kv.set(there, 'before');
       await going(way, () =>
         whilePaused(
           async (next) => {
@@ -114,16 +114,16 @@ for (const way of ['here', 'elsewhere'] as const) {
           },
           async (holding) => {
             for (const key of [there, fresh]) {
-              await assert.rejects(Register.set(key, 'late', { holding }), fails('fenced'));
+              await assert.rejects(kv.set(key, 'late', { holding }), fails('fenced'));
               await assert.rejects(holding.fence(key), fails('fenced'));
             }
-            assert.equal(await Register.change(fresh, () => null, { holding }), null, 'nothing is to be written');
+            assert.equal(await kv.update(fresh, () => null, { holding }), null, 'nothing is to be written');
             const put = await PaxosKV.put(fresh, 'late', { holding });
             assertAnswer(put, { ok: false, error: 'fenced', outcome: 'not-applied' });
           },
         ),
       );
-      assert.equal(await Register.get(there), 'before');
+      assert.equal(await kv.get(there), 'before');
       assertAnswer(await PaxosKV.get(fresh), NOT_FOUND);
       assert.ok(!(await PaxosKV.keys()).includes(fresh));
       assertAnswer(await PaxosKV.put(fresh, 'anybody'), { ok: true, value: 'anybody' });
@@ -137,19 +137,19 @@ test('each holder writes as often as it likes, and the next one after it', async
     await on(number, async () => {
       await using holding = await Paxtor.lock(lock);
       await holding.fence(key);
-      await Register.change<number>(key, (value) => (value ?? 0) + 1, { holding });
-      await Register.change<number>(key, (value) => (value ?? 0) + 1, { holding });
+      await kv.update<number>(key, (value) => (value ?? 0) + 1, { holding });
+      await kv.update<number>(key, (value) => (value ?? 0) + 1, { holding });
     });
   }
-  assert.equal(await Register.get(key), 8);
+  assert.equal(await kv.get(key), 8);
 });
 
 test('a key that ended remembers its guard, whether it was deleted or its lifetime ended', async () => {
   const [deleted, ended] = [newKey(), newKey()];
   await whilePaused(
     async (holding) => {
-      await Register.set(deleted, 'next', { holding });
-      await Register.delete(deleted);
+      await kv.set(deleted, 'next', { holding });
+      await kv.delete(deleted);
       const pid = cluster.nodes[1].node.spawn(async (self) => void (await self.receive()));
       await PaxosKV.put(ended, 'next', { holding, pid });
       cluster.nodes[1].node.send(pid, 'end');
@@ -157,7 +157,7 @@ test('a key that ended remembers its guard, whether it was deleted or its lifeti
     },
     async (holding) => {
       for (const key of [deleted, ended]) {
-        await assert.rejects(Register.set(key, 'late', { holding }), fails('fenced'));
+        await assert.rejects(kv.set(key, 'late', { holding }), fails('fenced'));
         const cells = cluster.nodes.map(
           ({ node }) =>
             localBucket(node.scheduler, 'PaxosKV')?.acceptor?.core.keys.get(canonicalKey(key))?.cell ?? null,
@@ -177,49 +177,49 @@ test('what was put stays what it is, whoever writes, and fencing leaves it', asy
     },
     async (holding) => {
       assertAnswer(await PaxosKV.put(key, 'late', { holding }), { ok: true, value: 'next' });
-      await assert.rejects(Register.set(key, 'late', { holding }), fails('write_once'));
+      await assert.rejects(kv.set(key, 'late', { holding }), fails('write_once'));
     },
   );
 });
 
 test('a key has one guard: another lock is refused by name, until it takes the key over', async () => {
   const [key, first, second] = [newKey(), newKey(), newKey()];
-  await on(1, () => Paxtor.withLock(first, (holding) => Register.set(key, 1, { holding })));
+  await on(1, () => withLock(first, (holding) => kv.set(key, 1, { holding })));
   await on(1, () =>
-    Paxtor.withLock(second, async (holding) => {
-      await assert.rejects(Register.set(key, 2, { holding }), (error: StoreError) => {
+    withLock(second, async (holding) => {
+      await assert.rejects(kv.set(key, 2, { holding }), (error: StoreError) => {
         return fails('fenced')(error) && error.message.includes(first) && error.message.includes(second);
       });
       await holding.fence(key);
-      await Register.set(key, 3, { holding });
+      await kv.set(key, 3, { holding });
     }),
   );
-  assert.equal(await Register.get(key), 3);
+  assert.equal(await kv.get(key), 3);
 });
 
 test('a hold that is over, or shared, or none at all, guards nothing', async () => {
   const key = newKey();
-  const over = await on(1, () => Paxtor.withLock(key, (hold) => Promise.resolve(hold)));
-  await assert.rejects(Register.set(key, 1, { holding: over }), fails('lock_lost'));
-  await assert.rejects(Register.delete(key, { holding: over }), fails('lock_lost'));
+  const over = await on(1, () => withLock(key, (hold) => Promise.resolve(hold)));
+  await assert.rejects(kv.set(key, 1, { holding: over }), fails('lock_lost'));
+  await assert.rejects(kv.delete(key, { holding: over }), fails('lock_lost'));
   await assert.rejects(over.fence(key), fails('lock_lost'));
   assertAnswer(await PaxosKV.put(key, 1, { holding: over }), { ok: false, error: 'lock_lost', outcome: 'not-applied' });
   await on(1, async () => {
     const own = await Paxtor.lock(key);
     await using _other = await Paxtor.lock(key);
     await own.release();
-    await assert.rejects(Register.set(key, 1, { holding: own }), fails('lock_lost'));
+    await assert.rejects(kv.set(key, 1, { holding: own }), fails('lock_lost'));
   });
   for (const options of [{ mode: 'shared' }, { permits: 2 }] as const) {
     await on(1, () =>
-      Paxtor.withLock(newKey(), options, async (holding) => {
-        await assert.rejects(Register.set(key, 1, { holding }), /must be an exclusive lock/);
+      withLock(newKey(), options, async (holding) => {
+        await assert.rejects(kv.set(key, 1, { holding }), /must be an exclusive lock/);
         await assert.rejects(holding.fence(key), /must be an exclusive lock/);
         assertAnswer(await PaxosKV.put(key, 1, { holding }), { ok: false, error: 'invalid_value' });
       }),
     );
   }
   for (const holding of [null, 'lock', {}, { token: 'x' }] as unknown as Hold[])
-    await assert.rejects(Register.set(key, 1, { holding }), fails('invalid_value'));
+    await assert.rejects(kv.set(key, 1, { holding }), fails('invalid_value'));
   assertAnswer(await PaxosKV.get(key), NOT_FOUND);
 });

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CASPaxos, PaxosKV, Register, type StoreError } from '../../../kv/index.ts';
+import { CASPaxos, kv, PaxosKV, type StoreError } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
@@ -147,12 +147,12 @@ for (const way of ways) {
       const refused = (error: unknown): boolean =>
         hasCode(error, 'write_once') && (error as StoreError).outcome === 'not-applied';
       await assert.rejects(CASPaxos.changeQuery<number>(once, add, same), refused);
-      await assert.rejects(Register.set(once, 2), refused);
-      await assert.rejects(Register.delete(once), refused);
-      await assert.rejects(Register.touch(once, { until: PaxosKV.now() }), refused);
+      await assert.rejects(kv.set(once, 2), refused);
+      await assert.rejects(kv.delete(once), refused);
+      await assert.rejects(kv.touch(once, { until: PaxosKV.now() }), refused);
       assert.equal(await CASPaxos.changeQuery<number>(once, same, same), 1);
-      assert.equal(await Register.get(once), 1);
-      await Register.set(register, 'a');
+      assert.equal(await kv.get(once), 1);
+      await kv.set(register, 'a');
       assertAnswer(await PaxosKV.put(register, 'b'), { ok: false, error: 'write_once', outcome: 'not-applied' });
       assertAnswer(await PaxosKV.get(register), { ok: true, value: 'a' });
     });
@@ -163,13 +163,13 @@ for (const way of ways) {
     const owner = cluster.nodes[0].node;
     const pid = owner.spawn(async (self) => void (await self.receive()));
     await going(way, async () => {
-      await Register.set(key, 1, { pid });
-      assert.equal(await on(2, () => Register.change<number>(key, add)), 2);
+      await kv.set(key, 1, { pid });
+      assert.equal(await on(2, () => kv.update<number>(key, add)), 2);
       const found = await PaxosKV.pid(key);
       assert.ok(found.ok && pid.equals(found.value));
       owner.send(pid, 'end');
-      await eventually(async () => (await Register.get(key)) === null);
-      assert.equal(await Register.change<number>(key, add), 1);
+      await eventually(async () => (await kv.get(key)) === null);
+      assert.equal(await kv.update<number>(key, add), 1);
     });
   });
 
@@ -178,30 +178,30 @@ for (const way of ways) {
     const { node } = cluster.nodes[0];
     const [old, next] = [1, 2].map(() => node.spawn(async (self) => void (await self.receive()))) as [Pid, Pid];
     await going(way, async () => {
-      assert.equal(await Register.touch(key, { pid: next }), false, 'there is no such register');
-      await Register.set(key, 'a', { pid: old });
-      assert.equal(await on(2, () => Register.touch(key, { pid: next })), true);
+      assert.equal(await kv.touch(key, { pid: next }), false, 'there is no such register');
+      await kv.set(key, 'a', { pid: old });
+      assert.equal(await on(2, () => kv.touch(key, { pid: next })), true);
       const bound = await PaxosKV.pid(key);
       assert.ok(bound.ok && next.equals(bound.value));
       node.send(old, 'end');
       const other = newKey();
       const short = node.spawn(async (self) => void (await self.receive()));
-      await Register.set(other, 'b', { pid: short });
+      await kv.set(other, 'b', { pid: short });
       node.send(short, 'end');
-      await eventually(async () => (await Register.get(other)) === null);
-      assert.equal(await Register.get(key), 'a');
+      await eventually(async () => (await kv.get(other)) === null);
+      assert.equal(await kv.get(key), 'a');
       node.send(next, 'end');
-      await eventually(async () => (await Register.get(key)) === null);
+      await eventually(async () => (await kv.get(key)) === null);
     });
   });
 
   test(`the last write wins, and every write is answered with its value (${way})`, async () => {
     const key = newKey();
     await going(way, async () => {
-      assert.equal(await Register.get(key), null);
-      assert.deepEqual(await Register.set(key, 'a'), 'a');
-      assert.deepEqual(await on(2, () => Register.set(key, { b: 1 })), { b: 1 });
-      assert.deepEqual(await on(3, () => Register.get(key)), { b: 1 });
+      assert.equal(await kv.get(key), null);
+      assert.deepEqual(await kv.set(key, 'a'), 'a');
+      assert.deepEqual(await on(2, () => kv.set(key, { b: 1 })), { b: 1 });
+      assert.deepEqual(await on(3, () => kv.get(key)), { b: 1 });
     });
   });
 
@@ -224,14 +224,14 @@ for (const way of ways) {
   test(`compareAndSet stores over the value that it expects, and over no other (${way})`, async () => {
     const key = newKey();
     await going(way, async () => {
-      assert.equal(await Register.compareAndSet(key, null, { a: 1 }), true);
-      assert.equal(await Register.compareAndSet(key, null, 'late'), false);
-      assert.equal(await on(2, () => Register.compareAndSet(key, { a: 1 }, 'b')), true);
-      assert.equal(await Register.compareAndSet(key, { a: 1 }, 'c'), false);
-      assert.equal(await Register.get(key), 'b');
-      assert.equal(await Register.delete(key), true);
-      assert.equal(await Register.delete(key), false);
-      assert.equal(await Register.get(key), null);
+      assert.equal(await kv.compareAndSet(key, null, { a: 1 }), true);
+      assert.equal(await kv.compareAndSet(key, null, 'late'), false);
+      assert.equal(await on(2, () => kv.compareAndSet(key, { a: 1 }, 'b')), true);
+      assert.equal(await kv.compareAndSet(key, { a: 1 }, 'c'), false);
+      assert.equal(await kv.get(key), 'b');
+      assert.equal(await kv.delete(key), true);
+      assert.equal(await kv.delete(key), false);
+      assert.equal(await kv.get(key), null);
     });
   });
 }
@@ -240,8 +240,8 @@ test('tokens grow with every change, also after the register was gone, and are t
   const key = newKey();
   const tokens: string[] = [];
   for (let i = 0; i < 4; i++) {
-    if (i === 2) await Register.delete(key);
-    await on(1 + (i % 3), () => Register.set(key, i));
+    if (i === 2) await kv.delete(key);
+    await on(1 + (i % 3), () => kv.set(key, i));
     const [here, there] = [await PaxosKV.get(key), await on(2, () => PaxosKV.get(key))];
     assert.ok(here.ok && there.ok && here.token === there.token);
     tokens.push(here.token);
@@ -271,12 +271,12 @@ test('bad arguments are an invalid_value that names them', async () => {
   await assert.rejects(CASPaxos.changeQuery(key, same, same, { pid: 1 } as object), invalidAt('options.pid'));
   await assert.rejects(CASPaxos.changeQuery(Symbol('no'), same, same), invalidAt('key'));
   await assert.rejects(
-    Register.set(key, () => 1),
+    kv.set(key, () => 1),
     invalidAt('value'),
   );
-  await assert.rejects(Register.set(key, undefined), /undefined/);
-  await assert.rejects(Register.compareAndSet(key, undefined, 1), /expected is undefined/);
-  await assert.rejects(Register.get(key, { pid: 1 } as object), invalidAt('options.pid'));
+  await assert.rejects(kv.set(key, undefined), /undefined/);
+  await assert.rejects(kv.compareAndSet(key, undefined, 1), /expected is undefined/);
+  await assert.rejects(kv.get(key, { pid: 1 } as object), invalidAt('options.pid'));
 });
 
 test('when the query throws the change is done, and the error says so', async () => {
@@ -295,9 +295,9 @@ test('when the query throws the change is done, and the error says so', async ()
 test('a node that changes a key again, long after others did, is told what became of it', async () => {
   for (const others of [1, 40]) {
     const key = newKey();
-    await on(1, () => Register.set(key, 'first'));
-    for (let i = 0; i < others; i++) await on(2, () => Register.set(key, i));
-    assert.equal(await on(1, () => Register.set(key, 'again')), 'again');
+    await on(1, () => kv.set(key, 'first'));
+    for (let i = 0; i < others; i++) await on(2, () => kv.set(key, i));
+    assert.equal(await on(1, () => kv.set(key, 'again')), 'again');
     assertAnswer(await on(3, () => PaxosKV.get(key)), { ok: true, value: 'again' });
   }
 });
@@ -312,8 +312,8 @@ test('without a quorum a change says no_quorum, an aborted one aborted, and neit
   try {
     const { node } = await lonely.start(1, { name: 'lonely1@127.0.0.1' });
     await node.run(async () => {
-      await assert.rejects(Register.set(key, 1), (error) => hasCode(error, 'no_quorum'));
-      await assert.rejects(Register.change<number>(key, add), (error) => hasCode(error, 'no_quorum'));
+      await assert.rejects(kv.set(key, 1), (error) => hasCode(error, 'no_quorum'));
+      await assert.rejects(kv.update<number>(key, add), (error) => hasCode(error, 'no_quorum'));
       const waiting = CASPaxos.changeQuery(key, add, same, { noQuorum: 'retry', timeoutMs: 120 });
       await assert.rejects(waiting, (error) => hasCode(error, 'timeout'));
     });

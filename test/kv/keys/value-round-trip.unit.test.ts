@@ -1,7 +1,7 @@
 /** Values that are not read back as they were written. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Register } from '../../../kv/index.ts';
+import { kv } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { float } from '../../../runtime/index.ts';
 
@@ -9,9 +9,9 @@ test('a register with a whole float, or what is not equal to itself, is no match
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       for (const value of [[float(10)], float(10), NaN, [NaN], -0, new Date(NaN)]) {
-        await Register.set('key', value);
-        assert.equal(await Register.compareAndSet('key', null, 'mine'), false, String(value));
-        assert.equal(await Register.compareAndSet('key', value, 'mine'), true, String(value));
+        await kv.set('key', value);
+        assert.equal(await kv.compareAndSet('key', null, 'mine'), false, String(value));
+        assert.equal(await kv.compareAndSet('key', value, 'mine'), true, String(value));
       }
     }),
   ));
@@ -20,8 +20,8 @@ test('more regular expressions than are read back are refused', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const most = [new RegExp('a'.repeat(4096))];
-      await Register.set('key', most);
-      await assert.rejects(Register.set('key', [...most, /b/]), { code: 'invalid_value' });
-      assert.deepEqual(await Register.get('key'), most);
+      await kv.set('key', most);
+      await assert.rejects(kv.set('key', [...most, /b/]), { code: 'invalid_value' });
+      assert.deepEqual(await kv.get('key'), most);
     }),
   ));

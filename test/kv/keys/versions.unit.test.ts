@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CASPaxos, PaxosKV, Register, Versions } from '../../../kv/index.ts';
+import { CASPaxos, kv, PaxosKV, Versions } from '../../../kv/index.ts';
 import { Cluster } from '../../../kv/node/cluster.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { atom } from '../../../runtime/term/atom.ts';
@@ -18,7 +18,7 @@ test('every version of a key is an instance of its own, and write-once', async (
   assert.deepEqual(await on(3, () => Versions.get(key, 1)), 'a');
   assert.deepEqual(await on(3, () => Versions.get(key, 2)), 'b');
   assert.equal(await Versions.get(key, 3), null);
-  assert.equal(await Register.get(key), null, 'the key without a version is another one');
+  assert.equal(await kv.get(key), null, 'the key without a version is another one');
 });
 
 test('append takes the next version by itself, and latest finds it', async () => {

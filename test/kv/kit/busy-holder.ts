@@ -1,6 +1,6 @@
 /** Processes that run in threads of their own. */
 import { appendFileSync } from 'node:fs';
-import { PaxosKV, Paxtor } from '../../../kv/index.ts';
+import { PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import type { Pid, Self } from '../../../runtime/index.ts';
 import { GenServer, Supervisor, type ChildSpec } from '../../../supervisors/index.ts';
 import { holdFor } from '../../fixtures/racing.ts';
@@ -19,7 +19,7 @@ export async function workUnderLock(self: Self, how: 'lock' | 'withLock', file: 
   const work = (): never => {
     for (;;) appendFileSync(file, '.');
   };
-  if (how === 'withLock') return Paxtor.withLock('job', work);
+  if (how === 'withLock') return withLock('job', work);
   await Paxtor.lock('job', { self });
   work();
 }
@@ -42,7 +42,7 @@ export async function putAndTell(self: Self, bucket: string, owner: Pid): Promis
 }
 
 export async function useAndEnd(_self: Self, key: string): Promise<void> {
-  await Paxtor.withLock(key, () => PaxosKV.put(key, 'done'));
+  await withLock(key, () => PaxosKV.put(key, 'done'));
 }
 
 /** Its last words are a cast to a name that has to be looked up. */

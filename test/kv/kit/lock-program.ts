@@ -2,7 +2,7 @@
  * A node whose processes hold locks, as a program of its own for tests (see cluster-program.ts). Times are those of the
  * machine's monotonic clock, which all programs on it share.
  */
-import { Paxtor, Register, startQuorate, type Hold, type QuorateOptions } from '../../../kv/index.ts';
+import { kv, startQuorate, withLock, type Hold, type QuorateOptions } from '../../../kv/index.ts';
 import type { Answer } from './node-program.ts';
 
 export type LockOp = 'ready' | 'hold' | 'release' | 'states' | 'write' | 'read' | 'stop';
@@ -37,7 +37,7 @@ function hold(key: string, options: object): Promise<Held> {
         holds.set(key, known);
         resolve(stateOf(key));
       });
-    Paxtor.withLock(key, options, work).catch(reject);
+    withLock(key, options, work).catch(reject);
   });
 }
 
@@ -61,10 +61,10 @@ async function carryOut({ op, args }: LockCommand): Promise<unknown> {
     case 'write': {
       const [key, value, lock] = args;
       const { hold: holding } = holds.get(String(lock)) as NonNullable<ReturnType<typeof holds.get>>;
-      return Register.set(key, value, { holding, noQuorum: 'retry' });
+      return kv.set(key, value, { holding, noQuorum: 'retry' });
     }
     case 'read':
-      return Register.get(args[0]);
+      return kv.get(args[0]);
     case 'stop':
       return quorate.stop();
   }

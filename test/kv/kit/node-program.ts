@@ -7,10 +7,10 @@ import { access, open } from 'node:fs/promises';
 import {
   Bucket,
   Cluster,
+  kv,
   PaxosKV,
-  Paxtor,
-  Register,
   startQuorate,
+  withLock,
   type Quorate,
   type QuorateOptions,
 } from '../../../kv/index.ts';
@@ -74,7 +74,7 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
     case 'put':
       return PaxosKV.put(key, value, args[2] as object | undefined);
     case 'set':
-      return void (await Register.set(key, value));
+      return void (await kv.set(key, value));
     case 'get':
       return PaxosKV.get(key, args[1] as object | undefined);
     case 'keys':
@@ -196,7 +196,7 @@ let lockSignal: AbortSignal | undefined;
 /** Takes a lock and never releases it. Resolves with the signal that aborts if the lock is lost. */
 function holdLock(key: unknown): Promise<AbortSignal> {
   return new Promise((resolve, reject) => {
-    Paxtor.withLock(key, ({ signal }) => new Promise(() => resolve(signal))).catch(reject);
+    withLock(key, ({ signal }) => new Promise(() => resolve(signal))).catch(reject);
   });
 }
 

@@ -14,6 +14,7 @@ import {
   untilCondition,
   untilVoters,
 } from './live.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 test('two of three initial members bootstrap a cluster, and the third takes the vacant vote', () =>
   withInside(async (cluster) => {
@@ -115,5 +116,5 @@ test('a node of another cluster is refused', () =>
     const stranger = await startReady(cluster, 3);
     await untilCondition(stranger, { code: 'cluster_mismatch', peer: nameOf(1) });
     await until(() => cluster.logged.has('cluster_mismatch', { peer: nameOf(3) }));
-    assert.deepEqual([stranger.status?.members, await stranger.kv.keys()], [namesOf(3), []]);
+    assert.deepEqual([stranger.status?.members, await paxosKvOf(stranger).keys()], [namesOf(3), []]);
   }));

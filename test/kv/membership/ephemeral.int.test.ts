@@ -7,6 +7,7 @@ import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 import { assertEmpty, assertKeys, namesOf, startReady, startThree, untilCondition } from './live.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const bucket = 'Extra';
 
@@ -18,15 +19,15 @@ function launch({ node }: Quorate, options: Options): Promise<void> {
 
 async function startBucket(nodes: readonly Quorate[], options: Options = {}): Promise<void> {
   await Promise.all(nodes.map((node) => launch(node, options)));
-  await Promise.all(nodes.map(({ kv }) => kv.waitForBucket(bucket, { timeoutMs: 120_000 })));
+  await Promise.all(nodes.map(({ node }) => paxosKvOf({ node }).waitForBucket(bucket, { timeoutMs: 120_000 })));
 }
 
 async function stopBucket(nodes: readonly Quorate[]): Promise<void> {
   await Promise.all(nodes.map(({ node }) => node.run(() => Supervisor.stop(bucket))));
 }
 
-async function assertValue({ kv }: Quorate, value: string): Promise<void> {
-  assertAnswer(await kv.get('key', { bucket, default: 'none' }), { ok: true, value });
+async function assertValue({ node }: Quorate, value: string): Promise<void> {
+  assertAnswer(await paxosKvOf({ node }).get('key', { bucket, default: 'none' }), { ok: true, value });
 }
 
 const KINDS = [
@@ -42,7 +43,7 @@ for (const { storage, options, isEphemeral } of KINDS) {
       const nodes = await startThree(cluster, { storage });
       const [a, b, c] = nodes;
       await startBucket(nodes, options);
-      await a.kv.put('key', 'old', { bucket });
+      await paxosKvOf(a).put('key', 'old', { bucket });
       await stopBucket([a, b]);
       await startBucket([a, b], options);
       await assertValue(a, 'old');
@@ -55,7 +56,7 @@ for (const { storage, options, isEphemeral } of KINDS) {
 
 async function assertOutlivesMemoryNode(cluster: InsideCluster, voters: [Quorate, ...Quorate[]]): Promise<void> {
   await startBucket(voters);
-  await voters[0].kv.put('key', 'old', { bucket });
+  await paxosKvOf(voters[0]).put('key', 'old', { bucket });
   await stopBucket(voters);
   const d = await startReady(cluster, 4, { storage: 'memory' });
   await launch(d, {});
@@ -81,11 +82,11 @@ test('after a restart of all nodes, an ephemeral bucket waits for the last membe
   withInside(async (cluster) => {
     const options = { buckets: [{ bucket, ephemeral: true }] };
     const old = await startThree(cluster, options);
-    await old[0].kv.put('key', 'old', { bucket, noQuorum: 'retry' });
+    await paxosKvOf(old[0]).put('key', 'old', { bucket, noQuorum: 'retry' });
     await Promise.all(old.map((node) => cluster.crash(node)));
     const [a] = [await cluster.start(1, options), await cluster.start(2, options)];
     await untilCondition(a, { code: 'ephemeral_bucket_waiting', bucket, nodes: namesOf(3) });
-    await a.kv.waitForBucket('PaxosKV');
+    await paxosKvOf(a).waitForBucket('PaxosKV');
     await assertKeys(a);
     await assertEmpty(await startReady(cluster, 3, options), bucket);
   }));
@@ -95,7 +96,7 @@ test('Bucket.destroy works while a member is down, and that member does not brin
     const [a, b, c] = await startThree(cluster);
     const destroy = (): Promise<void> => a.node.run(() => Bucket.destroy(bucket));
     await startBucket([a, b, c]);
-    await b.kv.put('key', 'old', { bucket });
+    await paxosKvOf(b).put('key', 'old', { bucket });
     await stopBucket([a]);
     await assert.rejects(destroy(), errorWith('bucket_runs', {}));
     await c.stop();

@@ -5,6 +5,7 @@ import { Cluster, type Condition, type Quorate, type QuorateOptions } from '../.
 import { assertAnswer } from '../../kit/answers.ts';
 import { until } from '../../kit/wait.ts';
 import { settled, type InsideCluster } from '../kit/cluster-inside.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `key ${i}`);
 
@@ -62,19 +63,19 @@ export function replaceMember({ node }: Quorate, leaving: number, joining: numbe
   return node.run(() => Cluster.replaceMember(nameOf(leaving), nameOf(joining)));
 }
 
-export async function putKeys({ kv }: Quorate, keys: readonly string[] = KEYS): Promise<void> {
-  for (const key of keys) assertAnswer(await kv.put(key, key), { ok: true, value: key });
+export async function putKeys({ node }: Quorate, keys: readonly string[] = KEYS): Promise<void> {
+  for (const key of keys) assertAnswer(await paxosKvOf({ node }).put(key, key), { ok: true, value: key });
 }
 
-export async function assertKeys({ kv }: Quorate, keys: readonly string[] = KEYS): Promise<void> {
-  for (const key of keys) assertAnswer(await kv.get(key), { ok: true, value: key });
+export async function assertKeys({ node }: Quorate, keys: readonly string[] = KEYS): Promise<void> {
+  for (const key of keys) assertAnswer(await paxosKvOf({ node }).get(key), { ok: true, value: key });
 }
 
-export async function assertEmpty({ kv }: Quorate, bucket = 'PaxosKV'): Promise<void> {
-  assert.deepEqual(await kv.keys({ bucket }), []);
-  assertAnswer(await kv.put(KEYS[0], 'new', { bucket }), { ok: true, value: 'new' });
+export async function assertEmpty({ node }: Quorate, bucket = 'PaxosKV'): Promise<void> {
+  assert.deepEqual(await paxosKvOf({ node }).keys({ bucket }), []);
+  assertAnswer(await paxosKvOf({ node }).put(KEYS[0], 'new', { bucket }), { ok: true, value: 'new' });
 }
 
-export async function assertNoQuorum({ kv }: Quorate): Promise<void> {
-  assertAnswer(await kv.get(KEYS[0], { timeoutMs: 500 }), { ok: false, error: 'no_quorum' });
+export async function assertNoQuorum({ node }: Quorate): Promise<void> {
+  assertAnswer(await paxosKvOf({ node }).get(KEYS[0], { timeoutMs: 500 }), { ok: false, error: 'no_quorum' });
 }

@@ -6,14 +6,15 @@ import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { assertKeys, namesOf, putKeys, resize, startReady, startThree, untilCondition, untilVoters } from './live.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 /** Puts new keys while `work` runs, and resolves to those that were acknowledged. */
-async function writeDuring({ kv }: Quorate, work: () => Promise<void>): Promise<string[]> {
+async function writeDuring({ node }: Quorate, work: () => Promise<void>): Promise<string[]> {
   const acknowledged: string[] = [];
   let isOver = false;
   const write = async (): Promise<void> => {
     for (let i = 0; !isOver; i++) {
-      if ((await kv.put(`load ${i}`, `load ${i}`)).ok) acknowledged.push(`load ${i}`);
+      if ((await paxosKvOf({ node }).put(`load ${i}`, `load ${i}`)).ok) acknowledged.push(`load ${i}`);
       await delay(1);
     }
   };

@@ -8,6 +8,7 @@ import type { Storage } from '../../../kv/storage/storage.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { assertKeys, epochOf, namesOf, putKeys, replaceMember, startReady, startThree, untilVoters } from './live.ts';
+import { kvOf, paxosKvOf } from '../kit/bound.ts';
 
 const bucket = 'Extra';
 
@@ -24,11 +25,11 @@ function pauseAfterCopy(t: TestContext, node: Quorate): Promise<() => void> {
 }
 
 /** Starts a bucket that purges its tombstones at once. */
-function startBucket({ node, kv }: Quorate): Promise<void> {
+function startBucket({ node }: Quorate): Promise<void> {
   return node.run(async (self) => {
     const sweepTimes = { collectAfterMs: 20, settleAfterMs: 30_000 };
     self.unlink(await Bucket.startLink({ bucket, sweepTimes }, { self }));
-    await kv.waitForBucket(bucket);
+    await paxosKvOf({ node }).waitForBucket(bucket);
   });
 }
 
@@ -37,7 +38,7 @@ test('a joining node copies all buckets before it has a vote, and only the chang
     const members = await startThree(cluster);
     const [a, b, c] = members;
     await Promise.all(members.map(startBucket));
-    for (const key of ['changed', 'kept', 'purged']) await a.registers.set(key, 'old', { bucket });
+    for (const key of ['changed', 'kept', 'purged']) await kvOf(a).set(key, 'old', { bucket });
     const d = await startReady(cluster, 4);
     const paused = pauseAfterCopy(t, d);
     const replaced = replaceMember(a, 3, 4);
@@ -45,8 +46,8 @@ test('a joining node copies all buckets before it has a vote, and only the chang
     assert.deepEqual(storedKeys(d, bucket), ['changed', 'kept', 'purged'], 'n4 does not run this bucket');
     assert.equal(storedKeys(d, 'PaxosKV').length, 20);
 
-    for (const key of ['added', 'changed']) await a.registers.set(key, 'new', { bucket });
-    await a.registers.delete('purged', { bucket });
+    for (const key of ['added', 'changed']) await kvOf(a).set(key, 'new', { bucket });
+    await kvOf(a).delete('purged', { bucket });
     await until(() => members.every((node) => !storedKeys(node, bucket).includes('purged')));
     assert.deepEqual(d.status?.nonVoters, namesOf(4));
     const { mock } = t.mock.method(TransferServer.prototype, 'answer');
@@ -60,7 +61,7 @@ test('a joining node copies all buckets before it has a vote, and only the chang
     await Promise.all([a, c].map((node) => cluster.crash(node)));
     await startBucket(d);
     await untilVoters([b, d], 2, 4);
-    const values = await Promise.all(['added', 'changed', 'kept'].map((key) => d.registers.get(key, { bucket })));
+    const values = await Promise.all(['added', 'changed', 'kept'].map((key) => kvOf(d).get(key, { bucket })));
     assert.deepEqual(values, ['new', 'new', 'old']);
   }));
 

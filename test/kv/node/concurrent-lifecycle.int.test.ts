@@ -6,6 +6,7 @@ import { simulate } from '../../../kv/testing/index.ts';
 import { Task } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const epmd = { port: await freePort() };
@@ -59,13 +60,13 @@ test('a second node without implicitSelf is not ready because the first is', asy
 });
 
 test('a watch of a second node watches that, and ends with the process that has made it', async (t) => {
-  await (await start(t, { threads: 0 })).kv.put('key', 'first');
-  const { kv, node } = await start(t, { name: 'other@127.0.0.1', threads: 0 });
-  await kv.put('key', 'second');
-  const { value: event } = await kv.watch('key').next();
+  await paxosKvOf(await start(t, { threads: 0 })).put('key', 'first');
+  const { node } = await start(t, { name: 'other@127.0.0.1', threads: 0 });
+  await paxosKvOf({ node }).put('key', 'second');
+  const { value: event } = await node.run(() => PaxosKV.watch('key').next());
   assert.equal(event?.kind === 'value' && event.value, 'second');
-  const left = await node.run(() => kv.watch('key'));
-  await kv.get('key');
+  const left = await node.run(() => PaxosKV.watch('key'));
+  await paxosKvOf({ node }).get('key');
   assert.ok((await left.next()).done);
 });
 

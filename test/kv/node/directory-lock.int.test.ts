@@ -9,6 +9,7 @@ import { Storage } from '../../../kv/storage/storage.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { reasonCodes } from '../../kit/log.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const ALONE = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 } as const;
 
@@ -17,7 +18,7 @@ async function start(t: TestContext, options: QuorateOptions): Promise<{ quorate
   const quorate = await startQuorate({ ...ALONE, dataDir, logger: false, ...options });
   t.after(() => quorate.stop().then(() => rmSync(dataDir, { recursive: true })));
   await quorate.ready();
-  await quorate.kv.put('key', 'first');
+  await paxosKvOf(quorate).put('key', 'first');
   return { quorate, dataDir };
 }
 
@@ -25,7 +26,7 @@ const locksIn = (dataDir: string): number => readdirSync(dataDir).filter((name) 
 
 async function assertRecovers(quorate: Quorate): Promise<void> {
   await quorate.ready({ timeoutMs: 60_000 });
-  assert.deepEqual(await quorate.kv.put('key', 'second'), { ok: true, value: 'first' });
+  assert.deepEqual(await paxosKvOf(quorate).put('key', 'second'), { ok: true, value: 'first' });
 }
 
 test('a stop unlocks the directory after the files are closed', async (t) => {
@@ -51,7 +52,7 @@ test('a restarted system thread locks the directory again and recovers the keys'
 test('a member whose directory is unmounted stops voting, and writes nothing in its place', async (t) => {
   const { quorate, dataDir } = await start(t, { threads: 0 });
   renameSync(dataDir, `${dataDir}-away`);
-  for (let key = 0; (await quorate.kv.put(key, 1, { timeoutMs: 500 })).ok; key++);
+  for (let key = 0; (await paxosKvOf(quorate).put(key, 1, { timeoutMs: 500 })).ok; key++);
   await until(() => reasonCodes(quorate).includes('disk_failed'));
   assert.equal(existsSync(dataDir), false);
   renameSync(`${dataDir}-away`, dataDir);

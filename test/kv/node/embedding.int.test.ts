@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Bucket, Cluster, PauseUntil, PaxosKV, Register, resetDataDirectories } from '../../../kv/index.ts';
+import { Bucket, Cluster, kv, PauseUntil, PaxosKV, resetDataDirectories } from '../../../kv/index.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
 import { Exit, hasCode, LocalNode, type Pid } from '../../../runtime/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
@@ -57,9 +57,8 @@ async function createApplications(
   return all;
 }
 
-const write = ({ node }: Application, value: number): Promise<unknown> =>
-  node.run(() => Register.set('key', value, MINE));
-const read = ({ node }: Application): Promise<unknown> => node.run(() => Register.get('key', MINE));
+const write = ({ node }: Application, value: number): Promise<unknown> => node.run(() => kv.set('key', value, MINE));
+const read = ({ node }: Application): Promise<unknown> => node.run(() => kv.get('key', MINE));
 
 for (const [label, threads] of Object.entries({ 'default threads': {}, 'threads: 0': { threads: 0 } })) {
   test(`Bucket, PauseUntil and Cluster run under a supervisor of the application (${label})`, async (context) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { Leader, Paxtor, Schedule, startQuorate, type StoreError } from '../../../kv/index.ts';
+import { cron, leader, Paxtor, startQuorate, withLock, type StoreError } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
@@ -54,11 +54,11 @@ for (const nodes of [1, 3]) {
     simulate({ nodes }, async (cluster) => {
       const codeOf = ({ code }: { code: string }): string => code;
       const work = cluster.node('n1').run(() =>
-        Paxtor.withLock('outer', async ({ signal }) => {
+        withLock('outer', async ({ signal }) => {
           await once(signal, 'abort');
           return [
-            await Paxtor.withLock('inner', () => 'held'),
-            await Leader.campaign('office', 1).catch(codeOf),
+            await withLock('inner', () => 'held'),
+            await leader.campaign('office', 1).catch(codeOf),
             await Tally.call(tally('slow'), 1).catch(codeOf),
           ];
         }),
@@ -72,7 +72,7 @@ for (const nodes of [1, 3]) {
 test('work that never ends has its five seconds once', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const node = cluster.node('n1');
-    node.run(() => Paxtor.withLock('a', () => new Promise(() => undefined))).catch(() => undefined);
+    node.run(() => withLock('a', () => new Promise(() => undefined))).catch(() => undefined);
     await cluster.advance(1000);
     const beganMs = cluster.now.getTime();
     await cluster.stop(node);
@@ -105,10 +105,10 @@ test('under steady traffic all work that is let in gets its second lock', () =>
     const order = async (): Promise<void> => {
       const item = ['item', begun++];
       await new Promise((resolve) => setTimeout(resolve, 50));
-      await Paxtor.withLock(item, () => done++);
+      await withLock(item, () => done++);
     };
     await cluster.node('n1').run(() => {
-      for (let i = 0; i < 100; i++) setTimeout(() => void Paxtor.withLock(i, order).catch(() => undefined), 10 * i);
+      for (let i = 0; i < 100; i++) setTimeout(() => void withLock(i, order).catch(() => undefined), 10 * i);
     });
     await cluster.advance(200);
     await cluster.stop('n1');
@@ -123,7 +123,7 @@ test('uses of names and schedules that a stop cuts short have a code and an outc
   await quorate.ready();
   const { scheduler } = quorate.node;
   const spawn = t.mock.method(scheduler, 'spawn');
-  const uses = [Schedule.pause('job'), Paxtor.lookup(tally('slow'))];
+  const uses = [cron.pause('job'), Paxtor.lookup(tally('slow'))];
   spawn.mock.restore();
   // as the stop does with a helper that is still there
   for (const { result } of spawn.mock.calls) scheduler.spawn((self) => self.exit(result as Pid, Exit.kill));

@@ -17,6 +17,7 @@ import { until } from '../../kit/wait.ts';
 import { assertAnswer } from '../../kit/answers.ts';
 import { settled, withInside } from '../kit/cluster-inside.ts';
 import { hasReason, reasonCodes } from '../../kit/log.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
   withInside(async (cluster) => {
@@ -107,7 +108,7 @@ test('all nodes report a member whose disk is full, until it has recovered', () 
     const nodes = await cluster.startSettled(1, 2, 3);
     const disk = cluster.disk('/n1/buckets');
     disk.freeBytes = 0;
-    assertAnswer(await nodes[1]?.kv.put('k', 'v'), { ok: true, value: 'v' });
+    assertAnswer(await paxosKvOf(nodes[1] as Quorate).put('k', 'v'), { ok: true, value: 'v' });
     await until(() =>
       nodes.every((node) => hasReason(node, 'disk_failed', { peer: cluster.name(1), detail: /no space left/ })),
     );
@@ -218,7 +219,7 @@ test('probes and scrapes are answered over HTTP', () =>
     await until(async () => (await ask('/ready')).status === 200);
     for (const probe of ['live', 'started']) assert.equal((await ask(`/${probe}`)).status, 200);
     assert.equal((await ask('/other')).status, 404);
-    for (let i = 0; i < 5; i++) await quorate.kv.put(`key ${i}`, i);
+    for (let i = 0; i < 5; i++) await paxosKvOf(quorate).put(`key ${i}`, i);
     await quorate.node.run(async (self) => PaxosKV.put('of a process', String(self.pid)));
     const text = await (await ask('/metrics')).text();
     assert.match(text, /^quorate_quorum 1$/m);

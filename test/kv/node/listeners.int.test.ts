@@ -14,7 +14,7 @@ const RUNTIME = new URL('../../../runtime/index.js', import.meta.url).href;
  * answer.
  */
 const program = (port: number, logger: string): string => `
-  import { startQuorate } from '${KV}';
+  import { kv, PaxosKV, startQuorate } from '${KV}';
   import { LocalNode } from '${RUNTIME}';
   const thrown = new Set();
   process.on('unhandledRejection', (error) => thrown.add(error.message));
@@ -31,8 +31,8 @@ const program = (port: number, logger: string): string => `
   await other.connect('n1@127.0.0.1');
   await other.stop();
   while (thrown.size < 3) await new Promise((resolve) => setTimeout(resolve, 10));
-  const refused = await quorate.registers.change('key', async () => fail('change')()).catch((error) => error.code);
-  const { ok } = await quorate.kv.put('key', 1);
+  const refused = await kv.update('key', async () => fail('change')()).catch((error) => error.code);
+  const { ok } = await PaxosKV.put('key', 1);
   console.log(JSON.stringify({ thrown: [...thrown].sort(), ok, refused, ended, ready: quorate.health().ready }));
   await quorate.stop();
 `;

@@ -8,11 +8,11 @@ const KV = new URL('../../../kv/index.js', import.meta.url).href;
 
 /** Work under a lock is told of the end only when the node stops in order. */
 const program = (port: number, more: string): string => `
-  import { Paxtor, startQuorate } from '${KV}';
+  import { Paxtor, startQuorate, withLock, withLocks } from '${KV}';
   const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false };
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: ${port} }, ...alone });
   ${more}
-  await Paxtor.withLock('job', async ({ signal }) => {
+  await withLock('job', async ({ signal }) => {
     console.log('works');
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
     console.log('is told');
@@ -43,7 +43,7 @@ test('the hooks of signal-exit, which leaves the end to others too, run when the
 
 for (const second of ['SIGTERM', 'SIGINT'])
   test(`${second} right after it, as from a parent that passes it on, does not cut the stop short`, async (t) => {
-    const echo = `await new Promise((held) => Paxtor.withLock('other', async ({ signal }) => {
+    const echo = `await new Promise((held) => withLock('other', async ({ signal }) => {
     held();
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
     process.kill(process.pid, '${second}');
@@ -56,16 +56,16 @@ for (const second of ['SIGTERM', 'SIGINT'])
 test('neither a wait for a lock nor an abort that nobody catches cuts the stop short', async (t) => {
   const careless = `
     const { setTimeout: delay } = await import('node:timers/promises');
-    const { Leader } = await import('${KV}');
-    const leadership = await Leader.campaign('office', 1);
-    leadership.hold.signal.onabort = () => Paxtor.withLock('aborted', () => leadership.resign());
-    Leader.campaign('office', 2).catch(() => process.exit(1));
-    await new Promise((held) => void Paxtor.withLock('aborted', ({ signal }) => delay(60_000, held(), { signal })));`;
+    const { leader } = await import('${KV}');
+    const leadership = await leader.campaign('office', 1);
+    leadership.hold.signal.onabort = () => withLock('aborted', () => leadership.resign());
+    leader.campaign('office', 2).catch(() => process.exit(1));
+    await new Promise((held) => void withLock('aborted', ({ signal }) => delay(60_000, held(), { signal })));`;
   assert.deepEqual(await end(t, careless), ['SIGTERM', 'works\nis told\n']);
 });
 
 test('another error in that time is shown', async (t) => {
-  const faulty = `await new Promise((held) => void Paxtor.withLock('other', ({ signal }) =>
+  const faulty = `await new Promise((held) => void withLock('other', ({ signal }) =>
     new Promise((_, reject) => held(signal.addEventListener('abort', () => reject(new Error('a bug')))))));`;
   assert.match((await end(t, faulty)).join(), /^SIGTERM,.*Error: a bug/s);
 });
@@ -74,16 +74,16 @@ test('who has one of two locks, and is refused the other, hears so and gives it 
   const half = `
     const { spawn } = await import('${new URL('../../../runtime/index.js', import.meta.url).href}');
     await new Promise((held) => spawn((self) => Paxtor.lock('b', { self }).then(held).then(() => self.receive())));
-    await new Promise((held) => Paxtor.withLock('c', async ({ signal }) => {
+    await new Promise((held) => withLock('c', async ({ signal }) => {
       await new Promise((resolve) => held(signal.addEventListener('abort', resolve)));
-      Paxtor.withLocks(['a', 'b'], () => undefined).catch(({ code }) => console.log(code));
+      withLocks(['a', 'b'], () => undefined).catch(({ code }) => console.log(code));
       while (!(await Paxtor.query()).some(({ waiters }) => waiters.length > 0));
     }));`;
   assert.deepEqual(await end(t, half), ['SIGTERM', 'works\nis told\nstopped\n']);
 });
 
 test('a signal waits for the stop that the program has begun itself', async (t) => {
-  const stops = `await Paxtor.withLock('other', async () => {
+  const stops = `await withLock('other', async () => {
     void quorate.stop();
     process.kill(process.pid, 'SIGTERM');
     await Paxtor.query();
@@ -109,7 +109,7 @@ test('a program that stops its node at a signal, and raises that again, ends by 
 
 test('the echo of a signal that the program handles once does not cut its stop short', async (t) => {
   const own = `process.once('SIGTERM', () => void quorate.stop());
-  await new Promise((held) => Paxtor.withLock('other', async ({ signal }) => {
+  await new Promise((held) => withLock('other', async ({ signal }) => {
     held();
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
     process.kill(process.pid, 'SIGTERM');
@@ -125,7 +125,7 @@ for (const [then, ended] of [
 ] as const)
   test(`what a stop of the program's own aborts does not cut that short; then: ${then}`, async (t) => {
     const own = `process.once('SIGTERM', () => quorate.stop().then(() => (console.log('has stopped'), ${then})));
-    void (async () => { for (;;) await Paxtor.withLock('other', () => new Promise(setImmediate)); })();`;
+    void (async () => { for (;;) await withLock('other', () => new Promise(setImmediate)); })();`;
     assert.match((await end(t, own)).join(), ended);
   });
 
@@ -133,7 +133,7 @@ test('an application stops the node, and ends with 0 in spite of an echo and of 
   const trees = `const { Application } = await import('${new URL('../../../supervisors/index.js', import.meta.url).href}');
     await Application.start([{ name: 'empty', children: [] }], { logger: false });
     const { setTimeout: delay } = await import('node:timers/promises');
-    await new Promise((held) => void Paxtor.withLock('aborted', ({ signal }) => {
+    await new Promise((held) => void withLock('aborted', ({ signal }) => {
       signal.onabort = () => process.kill(process.pid, 'SIGTERM');
       return delay(60_000, held(), { signal });
     }));`;
@@ -175,8 +175,8 @@ test('an echo is known as that after the thread was busy for longer than it may 
 });
 
 test('loops that ask again at once do not keep it from ending the program', async (t) => {
-  const loops = `const { PaxosKV, Register } = await import('${KV}');
-    const calls = [() => Register.change('key', () => 1), () => Paxtor.withLock('other', () => 1), () => PaxosKV.watch('key').next()];
+  const loops = `const { kv, PaxosKV } = await import('${KV}');
+    const calls = [() => kv.update('key', () => 1), () => withLock('other', () => 1), () => PaxosKV.watch('key').next()];
     process.on('SIGTERM', () => calls.forEach(async (call) => { for (;;) await call().catch(() => undefined); }));`;
   assert.equal((await end(t, application('') + loops))[0], 0);
 });

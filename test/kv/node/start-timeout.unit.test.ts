@@ -8,6 +8,7 @@ import { LogRecorder } from '../../kit/log.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
 import { errorWith } from '../../kit/errors.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 /** Each file operation first waits for `delay`, which gets the path of its directory. */
 function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log = new LogRecorder()): Promise<Quorate> {
@@ -64,6 +65,6 @@ test('a stop finishes although the disk hangs', async () => {
   assert.ok(!(quorate instanceof Error), String(quorate));
   await outcomeOf(env, quorate.ready());
   isHanging = true;
-  await outcomeOf(env, quorate.kv.put('key', 1, { timeoutMs: 100 }));
+  await outcomeOf(env, paxosKvOf(quorate).put('key', 1, { timeoutMs: 100 }));
   assert.equal(await outcomeOf(env, quorate.stop()), undefined);
 });

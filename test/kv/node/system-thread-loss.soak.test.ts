@@ -7,10 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import {
-  startQuorate,
   Cluster,
-  Paxtor,
-  Schedule,
+  cron,
+  PaxosKV,
+  startQuorate,
+  withLock,
   type Quorate,
   type QuorateOptions,
   type StoreError,
@@ -22,6 +23,7 @@ import { hasErlang, runWithFewHandles, startErlang } from '../../kit/programs.ts
 import { until } from '../../kit/wait.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { hasReason, LogRecorder, reasonCodes } from '../../kit/log.ts';
+import { boundTo, kvOf, paxosKvOf, startCaller } from '../kit/bound.ts';
 
 const PLACED = new URL('../../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
@@ -45,10 +47,10 @@ test('a node without a data directory founds no second cluster', async (t) => {
   for (const name of ['b@127.0.0.1', 'c@127.0.0.1']) await start(t, { ...joining, name });
   await a.node.run(() => Cluster.resizeCluster(3));
   await a.ready();
-  await a.kv.put('key', 'first');
+  await paxosKvOf(a).put('key', 'first');
   await loseThread(a);
   await a.ready();
-  assert.deepEqual(await a.kv.put('key', 'second'), { ok: true, value: 'first' });
+  assert.deepEqual(await paxosKvOf(a).put('key', 'second'), { ok: true, value: 'first' });
 });
 
 test('a node that cannot save its hard state during the restart names the file', async (t) => {
@@ -91,10 +93,11 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   const [dataDir, aside] = [join(folder, 'state'), join(folder, 'aside')];
   const a = await start(t, { dataDir, storage: 'disk' });
   t.after(() => rmSync(folder, { recursive: true }));
-  await a.registers.set('key', 1);
+  await kvOf(a).set('key', 1);
   const seen: unknown[] = [];
   a.node.spawn(async () => {
-    for await (const event of a.kv.watch('key')) seen.push(event.kind === 'value' ? event.value : event.kind);
+    for await (const event of boundTo(await startCaller(a.node), PaxosKV).watch('key'))
+      seen.push(event.kind === 'value' ? event.value : event.kind);
     seen.push('ended');
   });
   await until(() => seen.length > 0);
@@ -105,7 +108,7 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   rmSync(dataDir);
   renameSync(aside, dataDir);
   await a.ready();
-  await a.registers.set('key', 2);
+  await kvOf(a).set('key', 2);
   await until(() => seen.includes(2) || seen.includes('ended'));
   assert.deepEqual([...new Set(seen)], [1, 'gap', 2]);
 });
@@ -117,15 +120,15 @@ test('who wants a lock meanwhile waits for the store, as long as he said', async
   const never = (): never => assert.fail('it was given up');
   const [patient, ...others] = await a.node.run(() =>
     Promise.allSettled([
-      Paxtor.withLock('key', () => 'held'),
-      Paxtor.withLock('key', { timeoutMs: 10 }, never),
-      Paxtor.withLock('key', { ifAvailable: true }, never),
+      withLock('key', () => 'held'),
+      withLock('key', { timeoutMs: 10 }, never),
+      withLock('key', { ifAvailable: true }, never),
     ]),
   );
   assert.deepEqual(patient, { status: 'fulfilled', value: 'held' });
   const codes = others.map((other) => other.status === 'rejected' && (other.reason as StoreError).code);
   assert.deepEqual(codes, ['timeout', 'no_quorum']);
-  assert.equal(await a.node.run(() => Paxtor.withLock('key', { ifAvailable: true }, () => 'free')), 'free');
+  assert.equal(await a.node.run(() => withLock('key', { ifAvailable: true }, () => 'free')), 'free');
 });
 
 test('while it stands still the node is not ready, and then not live', async (t) => {
@@ -248,7 +251,7 @@ for (const first of [1, 2]) {
     a.node.killThread(first);
     await until(() => back === 2);
     await a.ready({ timeoutMs: 20_000 });
-    for (let key = 0; key < 10; key++) assert.deepEqual(await a.kv.put(key, 1), { ok: true, value: 1 });
+    for (let key = 0; key < 10; key++) assert.deepEqual(await paxosKvOf(a).put(key, 1), { ok: true, value: 1 });
   });
 }
 
@@ -324,7 +327,7 @@ test('a schedule goes on whose job ran just then', async (t) => {
   const a = await start(t, { dataDir, storage: 'disk' });
   t.after(() => rmSync(dataDir, { recursive: true }));
   let runs = 0;
-  await a.node.run(() => void Schedule.start('s', 1000, ({ signal }) => ++runs === 1 && once(signal, 'abort')));
+  await a.node.run(() => void cron('s', 1000, ({ signal }) => ++runs === 1 && once(signal, 'abort')));
   await until(() => runs === 1);
   await loseThread(a);
   await a.ready();

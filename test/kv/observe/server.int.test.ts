@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { Leader, PaxosKV, Paxtor, Schedule, type ObserveOptions, type Quorate } from '../../../kv/index.ts';
+import { cron, leader, PaxosKV, Paxtor, withLock, type ObserveOptions, type Quorate } from '../../../kv/index.ts';
 import type {
   ClusterAnswer,
   KeyAnswer,
@@ -92,14 +92,14 @@ test('keys with their life and who holds them; locks, leaders and schedules', ()
     assert.ok(key.members.length === 3 && key.members.every(({ holds }) => holds === 'chosen' || holds === 'accepted'));
 
     let release: () => void = () => undefined;
-    const held = node.run(() => Paxtor.withLock('invoices', () => new Promise<void>((resolve) => (release = resolve))));
-    const next = node.run(() => Paxtor.withLock('invoices', () => undefined));
+    const held = node.run(() => withLock('invoices', () => new Promise<void>((resolve) => (release = resolve))));
+    const next = node.run(() => withLock('invoices', () => undefined));
     for (const one of [held, next]) one.catch(() => undefined);
     node.spawn(async (self) => {
-      await Leader.campaign('dispatcher', { url: 'http://a' });
+      await leader.campaign('dispatcher', { url: 'http://a' });
       await self.receive();
     });
-    await node.run(() => void Schedule.start('report', '0 6 * * *', () => undefined));
+    await node.run(() => void cron('report', '0 6 * * *', () => undefined));
     let work: WorkAnswer | null = null;
     await eventually(async () => {
       work = await ask<WorkAnswer>('work');
@@ -173,10 +173,10 @@ test('with actions it stops processes, releases locks, runs schedules; without i
       const act = async (action: object): Promise<unknown> =>
         ((await (await post(url, action)).json()) as { ok: boolean }).ok;
       let runs = 0;
-      await node.run(() => void Schedule.start('job', '0 6 1 1 *', () => void (runs += 1)));
+      await node.run(() => void cron('job', '0 6 1 1 *', () => void (runs += 1)));
       await eventually(async () => (await act({ kind: 'run', name: 'job' })) === true && runs > 0);
       assert.equal(await act({ kind: 'run', name: 'no such job' }), false);
-      const lost = node.run(() => Paxtor.withLock('stuck', () => new Promise(() => undefined)));
+      const lost = node.run(() => withLock('stuck', () => new Promise(() => undefined)));
       lost.catch(() => undefined);
       let id: string | undefined;
       await eventually(async () => (id = (await ask<WorkAnswer>('work')).locks.shown[0]?.id) !== undefined);
@@ -301,7 +301,7 @@ test('nothing is looked at but for a browser that asks', (t) => {
   const { mock } = t.mock.method(Collector.prototype, 'look');
   return withPage(async ([first], ask) => {
     const ticks: unknown[] = [];
-    await first?.node.run(() => void Schedule.start('meanwhile', 500, ({ tick }) => ticks.push(tick)));
+    await first?.node.run(() => void cron('meanwhile', 500, ({ tick }) => ticks.push(tick)));
     assert.equal(mock.callCount(), 0);
     await ask('cluster');
     await eventually(() => ticks.length >= 5);
@@ -318,7 +318,7 @@ test("other people's texts are neither long nor turned round, and what is cut of
       diary.add({ kind: 'crash', subject: 'worker', text: JSON.stringify(String(i).repeat(1e6)) });
     assert.ok(heapKept() - before < 3e6);
     assert.equal(diary.lines.length, 10);
-    await first.node.run(() => void Schedule.start(`x\u202ekcots`, '@daily', () => 0));
+    await first.node.run(() => void cron(`x\u202ekcots`, '@daily', () => 0));
     await eventually(async () => (await ask<WorkAnswer>('work')).schedules.shown[0]?.name === 'x\\u202ekcots');
     const start = (self: Self): Pid => self.spawnLink((child) => child.receive());
     await first.node.run(async (self) =>

@@ -2,7 +2,7 @@
  * A node of a small shop, for the tests of the observer page: started by `child_process.fork` with its options as JSON.
  * It has something for each view, and does what it is told over IPC.
  */
-import { Leader, PaxosKV, Paxtor, Register, Schedule, startQuorate, type QuorateOptions } from '../../../kv/index.ts';
+import { cron, kv, leader, PaxosKV, Paxtor, startQuorate, withLock, type QuorateOptions } from '../../../kv/index.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor, type Call } from '../../../supervisors/index.ts';
 
 interface Command {
@@ -39,7 +39,7 @@ const wait = (ms: number): Promise<void> => new Promise((resolve) => void setTim
 
 /** A machine that is busy with other tests may cost it the lock: then it gets it again. */
 async function holdOn(name: string): Promise<void> {
-  await Paxtor.withLock(name, () => wait(600_000)).catch(() => holdOn(name));
+  await withLock(name, () => wait(600_000)).catch(() => holdOn(name));
 }
 
 async function openShop(number: number): Promise<void> {
@@ -47,7 +47,7 @@ async function openShop(number: number): Promise<void> {
   await startTree();
   startSchedules();
   const says = { url: `http://10.0.0.${number}:8080`, since: 'the last deploy' };
-  Leader.campaign('dispatcher', says).catch(() => undefined);
+  leader.campaign('dispatcher', says).catch(() => undefined);
   void holdOn('invoices');
   const rooms = ['lobby', 'kitchen', 'roof'].map((room) => Paxtor.name(`room/${room}`, Room.childSpec(room)));
   if (number === 1) {
@@ -55,7 +55,7 @@ async function openShop(number: number): Promise<void> {
     for (const room of rooms) await Paxtor.whereis(room);
     await PaxosKV.put('session/anna', { user: 'anna', cart: ['apple', 'pear'] }, { node: quorate.node.nodeAtom });
     await PaxosKV.put('offer/today', '2 for 1', { until: PaxosKV.now() + 3_600_000 });
-    await Register.set('stock/apple', 48);
+    await kv.set('stock/apple', 48);
   }
   void work();
 }
@@ -89,9 +89,9 @@ async function startTree(): Promise<void> {
 
 function startSchedules(): void {
   const options = { timeZone: 'Europe/Berlin' };
-  Schedule.start('report', '0 6 * * *', () => undefined, options);
-  Schedule.start('clean up', 3000, () => wait(Math.random() * 800));
-  Schedule.start('charge cards', '*/4 * * * * *', ({ plannedAt }) => {
+  cron('report', '0 6 * * *', () => undefined, options);
+  cron('clean up', 3000, () => wait(Math.random() * 800));
+  cron('charge cards', '*/4 * * * * *', ({ plannedAt }) => {
     if (plannedAt.getSeconds() % 12 === 0) throw new Error('the bank answered 503');
     return wait(300);
   });
@@ -101,7 +101,7 @@ function startSchedules(): void {
 async function work(): Promise<void> {
   for (let i = 0; ; i++) {
     await Promise.all([
-      Register.change<number>('visits', (count) => (count ?? 0) + 1),
+      kv.update<number>('visits', (count) => (count ?? 0) + 1),
       PaxosKV.put(`seen/${quorate.node.name}/${i % 50}`, i),
       PaxosKV.get('offer/today'),
     ]).catch(() => undefined);

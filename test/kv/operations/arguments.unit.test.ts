@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { CASPaxos, Cluster, PaxosKV, Register, Versions, type Quorate, type StoreError } from '../../../kv/index.ts';
+import { CASPaxos, Cluster, kv, PaxosKV, Versions, type Quorate, type StoreError } from '../../../kv/index.ts';
 import { LearnerServer } from '../../../kv/bucket/learner/learner-server.ts';
 import { isLearnedTerm } from '../../../kv/bucket/learner/feed-terms.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
@@ -110,11 +110,11 @@ test('an object that throws when it is read is refused, and ends no proposer', a
 test('what is written is what was given, whatever becomes of it while the call runs', async () => {
   const value = { a: 1 };
   const key = ['mine'];
-  const running = [Register.set('cas', value), Versions.set(key, 1, value), Versions.append(['own'], value)];
+  const running = [kv.set('cas', value), Versions.set(key, 1, value), Versions.append(['own'], value)];
   value.a = 2;
   key[0] = 'yours';
   await Promise.all(running);
-  assert.deepEqual(await Register.get('cas'), { a: 1 });
+  assert.deepEqual(await kv.get('cas'), { a: 1 });
   assert.deepEqual(await Versions.get(['mine'], 1), { a: 1 });
   assert.deepEqual(await Versions.get(['own'], 1), { a: 1 });
 });

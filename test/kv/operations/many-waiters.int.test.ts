@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChangeQueue } from '../../../kv/bucket/proposer/change-queue.ts';
-import { Paxtor, Schedule, type StoreError } from '../../../kv/index.ts';
+import { cron, Paxtor, type StoreError } from '../../../kv/index.ts';
 import { Turn } from '../../../kv/server/key-turns.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
 import { simulate } from '../../../kv/testing/index.ts';
@@ -54,11 +54,11 @@ test('a process keeps its place in the queue of a lock as long as one of its cal
 test('no more than a hundred runs by hand wait', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const node = cluster.node('n1');
-    await node.run(() => Schedule.start('job', '0 0 1 6 *', () => new Promise(() => undefined)));
+    await node.run(() => cron('job', '0 0 1 6 *', () => new Promise(() => undefined)));
     const codes: string[] = [];
     for (let i = 0; i < 103; i++) {
       const aborting = new AbortController();
-      const ask = (): Promise<unknown> => Schedule.run('job', { signal: aborting.signal });
+      const ask = (): Promise<unknown> => cron.run('job', { signal: aborting.signal });
       await node.run(() => void ask().catch(({ code }: StoreError) => codes.push(code)));
       await cluster.advance(50);
       aborting.abort();

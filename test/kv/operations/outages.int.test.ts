@@ -1,7 +1,16 @@
 /** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, PaxosKV, Paxtor, Register, startQuorate, waitForBucket, type Quorate } from '../../../kv/index.ts';
+import {
+  Cluster,
+  kv,
+  PaxosKV,
+  Paxtor,
+  startQuorate,
+  waitForBucket,
+  withLock,
+  type Quorate,
+} from '../../../kv/index.ts';
 import { queueOf } from '../../../kv/locks/queue.ts';
 import { within } from '../../../kv/server/waiting.ts';
 import { proposerName } from '../../../kv/server/bucket-names.ts';
@@ -31,16 +40,13 @@ async function answersInTurn(ask: () => Promise<unknown>): Promise<number> {
 const ASKS = [
   () => PaxosKV.put('k', 1),
   () => PaxosKV.get('k', { noQuorum: 'retry', timeoutMs: 20 }),
-  () => Register.change('r', () => 1),
+  () => kv.update('r', () => 1),
 ];
 
 test('who asks again at once without a quorum leaves a turn each time', () =>
   withInside(async (cluster) => {
     const { node } = await cluster.start(1);
-    const refused = [
-      () => Paxtor.withLock('l', { ifAvailable: true }, () => 1),
-      () => PaxosKV.get('k', { bucket: 'none' }),
-    ];
+    const refused = [() => withLock('l', { ifAvailable: true }, () => 1), () => PaxosKV.get('k', { bucket: 'none' })];
     for (const ask of [...ASKS, ...refused]) assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
     await cluster.end();
     assert.equal(await answersInTurn(() => PaxosKV.put('k', 1)), 1);
@@ -58,7 +64,7 @@ test('an answer that waits for the next turn is not overtaken', () =>
     let last = 0;
     const count = async (isPausing: boolean): Promise<void> => {
       while (last < 20_000) {
-        assert.equal(await Register.change<number>('n', (n) => (n ?? 0) + 1), ++last);
+        assert.equal(await kv.update<number>('n', (n) => (n ?? 0) + 1), ++last);
         if (isPausing) await new Promise(setImmediate);
       }
     };

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import * as kv from '../../../kv/index.ts';
+import * as store from '../../../kv/index.ts';
 import { offload, run, spawn } from '../../../runtime/index.ts';
 import {
   Application,
@@ -17,7 +17,7 @@ import {
 import { freePort } from '../../kit/ports.ts';
 import { errorWith } from '../../kit/errors.ts';
 
-const { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions } = kv;
+const { Cluster, cron, kv, leader, PaxosKV, Paxtor, Versions, withLock, withLocks } = store;
 /** More than the scheduler answers in one turn. */
 const IN_A_TURN_MAX = 3000;
 
@@ -35,37 +35,36 @@ async function first(events: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of events) return;
 }
 
-const callsOf = (quorate: kv.Quorate): Record<string, () => Promise<unknown>> => ({
+const callsOf = (quorate: store.Quorate): Record<string, () => Promise<unknown>> => ({
   get: () => PaxosKV.get('key'),
-  set: () => Register.set('register', 1),
-  change: () => Register.change('register', () => 1),
-  boundSet: () => quorate.registers.set('register', 1),
+  set: () => kv.set('register', 1),
+  change: () => kv.update('register', () => 1),
   append: () => Versions.append('versions', 1),
   keys: () => PaxosKV.keys(),
   scan: () => first(PaxosKV.scan()),
   watch: () => first(PaxosKV.watch('register')),
-  waitForBucket: () => kv.waitForBucket(kv.DEFAULT_BUCKET, { timeoutMs: 100 }),
-  withLock: () => Paxtor.withLock('lock', () => undefined),
-  withLocks: () => Paxtor.withLocks(['a', 'b'], () => undefined),
+  waitForBucket: () => store.waitForBucket(store.DEFAULT_BUCKET, { timeoutMs: 100 }),
+  withLock: () => withLock('lock', () => undefined),
+  withLocks: () => withLocks(['a', 'b'], () => undefined),
   query: () => Paxtor.query(),
-  webLock: () => kv.locks.request('web', () => undefined),
-  campaign: async () => (await Leader.campaign('office', 1)).resign(),
-  observe: () => first(Leader.observe('office')),
-  once: () => kv.once('once', () => 1),
-  schedules: () => Schedule.list(),
+  webLock: () => store.locks.request('web', () => undefined),
+  campaign: async () => (await leader.campaign('office', 1)).resign(),
+  observe: () => first(leader.observe('office')),
+  once: () => store.once('once', () => 1),
+  schedules: () => cron.list(),
   singleton: () => GenServer.call(Paxtor.name('echo', Echo), 1),
   whereis: () => Paxtor.whereis(Paxtor.name('echo', Echo)),
   lookup: () => Paxtor.lookup(Paxtor.name('echo', Echo)),
-  pause: () => Schedule.pause('none'),
+  pause: () => cron.pause('none'),
   run: () => run(() => undefined),
   status: () => Cluster.status(),
   ready: () => quorate.ready(),
   waitForQuorum: () => quorate.waitForQuorum(),
 });
 
-async function startAlone(threads = 0): Promise<kv.Quorate> {
+async function startAlone(threads = 0): Promise<store.Quorate> {
   const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false } as const;
-  return kv.startQuorate({
+  return store.startQuorate({
     name: 'n1@127.0.0.1',
     cookie: 'secret',
     epmd: { port: await freePort() },
@@ -91,12 +90,12 @@ test('no loop of calls keeps the thread after the stop, which the refusal names'
     stream: () => first(Task.asyncStream([1], () => 1)),
     offload: () => offload('node:os', 'hostname', []),
     spawn: () => spawn('node:os', 'hostname', []),
-    destroy: () => kv.Bucket.destroy('Gone'),
+    destroy: () => store.Bucket.destroy('Gone'),
     application: () => Application.start({ name: 'app', children: [] }),
   };
   for (const [name, call] of Object.entries(calls)) if (!(await leavesTurn(call))) keeping.push(name);
   assert.deepEqual(keeping, []);
-  for (const ask of [() => Register.get('key'), () => Cluster.status()])
+  for (const ask of [() => kv.get('key'), () => Cluster.status()])
     await assert.rejects(ask, errorWith('no_node', { condition: 'node_was_stopped' }));
 });
 

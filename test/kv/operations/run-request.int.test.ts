@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV, Register, startQuorate, type Quorate, type StoreError } from '../../../kv/index.ts';
+import { kv, PaxosKV, startQuorate, type Quorate, type StoreError } from '../../../kv/index.ts';
 import { runElsewhere } from '../../../kv/bucket/client.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import type { OperationRequest, Settled } from '../../../kv/bucket/requests.ts';
@@ -17,6 +17,7 @@ import { resume, suspend } from '../../../supervisors/index.ts';
 import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 import { assertAnswer } from '../../kit/answers.ts';
 import { beforeTimer } from '../../kit/wait.ts';
+import { boundTo, startCaller } from '../kit/bound.ts';
 
 function startThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]> {
   return cluster.startSettled(1, 2, 3) as Promise<[Quorate, Quorate, Quorate]>;
@@ -109,11 +110,11 @@ test('of the changes of one key the second waits for the first, and its deadline
   await withSilentOthers(async (a) => {
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.proposer;
     // it has asked for promises only, so nothing can come of it
-    const first = assert.rejects(Register.set('key', 1, { timeoutMs: 1000 }), fails('no_quorum', 'not-applied'));
-    const second = Register.set('key', 2, { timeoutMs: 50 });
+    const first = assert.rejects(kv.set('key', 1, { timeoutMs: 1000 }), fails('no_quorum', 'not-applied'));
+    const second = kv.set('key', 2, { timeoutMs: 50 });
     await assert.rejects(second, fails('no_quorum', 'not-applied'), 'it was never begun');
     const controller = new AbortController();
-    const third = Register.set('key', 3, { signal: controller.signal });
+    const third = kv.set('key', 3, { signal: controller.signal });
     assert.equal(engine?.runningCount, 2);
     controller.abort();
     await assert.rejects(third, fails('aborted', 'not-applied'));
@@ -140,7 +141,7 @@ test('a bucket that does not run here is no_bucket at once, one that is gone too
     const [a] = await startThree(cluster);
     assertAnswer(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
     assertAnswer(await PaxosKV.keys({ bucket: 'Other', strict: true }), failed('no_bucket', 'not-applied'));
-    await assert.rejects(Register.get('key', { bucket: 'Other' }), fails('no_bucket', 'not-applied'));
+    await assert.rejects(kv.get('key', { bucket: 'Other' }), fails('no_bucket', 'not-applied'));
     assert.deepEqual(await PaxosKV.keys({ bucket: 'Other' }), []);
     const bucket = a.node.whereis('PaxosKV');
     assert.ok(isPid(bucket));
@@ -154,27 +155,17 @@ test('a bucket that does not run here is no_bucket at once, one that is gone too
 
 test('what is under way when its node stops ends with stopped, and says whether it may have taken effect', async () => {
   await withSilentOthers(async (a) => {
-    const { kv, registers } = a;
-    const [put, get] = [kv.put('key', 1), kv.get('key')];
+    const caller = await startCaller(a.node);
+    const [keys, registers] = [boundTo(caller, PaxosKV), boundTo(caller, kv)];
+    const [put, get] = [keys.put('key', 1), keys.get('key')];
     const change = assert.rejects(registers.set('other', 1), fails('stopped', 'not-applied'));
-    const watching = kv.watch('key');
+    const watching = keys.watch('key');
     const told = watching.next();
     await a.stop();
     assertAnswer(await put, failed('stopped', 'unknown'));
     assertAnswer(await get, failed('stopped', 'not-applied'));
     await change;
     assert.equal((await told).done, true);
-  });
-});
-
-test('several nodes in one program have the functions of the store each', async () => {
-  await withInside(async (cluster) => {
-    const [a, b] = await startThree(cluster);
-    assertAnswer(await b.kv.put('key', 1), { ok: true, value: 1 });
-    assert.equal(await b.registers.change<number>('count', (n) => (n ?? 0) + 1), 1);
-    assert.deepEqual(await b.versions.append('log', 'x'), { ver: 1, value: 'x' });
-    await a.stop();
-    await eventually(async () => (await b.kv.get('key')).ok);
   });
 });
 
@@ -195,7 +186,7 @@ test('without a node on the thread every operation says no_node, and that nothin
   assertAnswer(await PaxosKV.put('key', 1), noNode);
   assertAnswer(await PaxosKV.get('key', { signal: new AbortController().signal }), noNode);
   assertAnswer(await PaxosKV.put('key', 1, { key: 'other' }), noNode);
-  await assert.rejects(Register.set('key', 1), fails('no_node', 'not-applied'));
+  await assert.rejects(kv.set('key', 1), fails('no_node', 'not-applied'));
 });
 
 test('waiting for a bucket whose members do not answer ends in time, and at once when it is aborted', async () => {

@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Paxtor, startQuorate } from '../../../kv/index.ts';
+import { PaxosKV, startQuorate, withLock } from '../../../kv/index.ts';
 import { holdFor } from '../../fixtures/racing.ts';
 import { freePort } from '../../kit/ports.ts';
+import { boundTo, startCaller } from '../kit/bound.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const dataDir = mkdtempSync(join(tmpdir(), 'quorate-'));
@@ -25,23 +26,24 @@ const quorate = await startQuorate({
 });
 after(() => quorate.stop().then(() => rmSync(dataDir, { recursive: true })));
 await quorate.ready();
-const { node, kv } = quorate;
-await kv.put('key', 1);
+const { node } = quorate;
+const store = boundTo(await startCaller(node), PaxosKV);
+await store.put('key', 1);
 
 test('the largest number is a time like any other', { timeout: 30_000 }, async () => {
-  assert.deepEqual(await kv.put('key', 2, { timeoutMs: Number.MAX_VALUE }), { ok: true, value: 1 });
+  assert.deepEqual(await store.put('key', 2, { timeoutMs: Number.MAX_VALUE }), { ok: true, value: 1 });
 });
 
 test('a listing waits for a blocked system thread', async () => {
   await node.spawn(RACING, 'holdFor', [6000], { thread: node.systemThread });
-  const scanned = async (): Promise<unknown> => (await Readable.from(kv.scan()).toArray()) as unknown;
-  assert.deepEqual(await Promise.all([kv.keys({ timeoutMs: 60_000 }), scanned()]), [['key'], ['key']]);
+  const scanned = async (): Promise<unknown> => (await Readable.from(store.scan()).toArray()) as unknown;
+  assert.deepEqual(await Promise.all([store.keys({ timeoutMs: 60_000 }), scanned()]), [['key'], ['key']]);
 });
 
 test('a caller who was busy for longer than his limit has the outcome that came meanwhile', () =>
   node.run(async (self) => {
-    const put = kv.put('while busy', 1, { timeoutMs: 2000 });
-    const locked = Paxtor.withLock('free', { timeoutMs: 2000 }, () => 'held');
+    const put = store.put('while busy', 1, { timeoutMs: 2000 });
+    const locked = withLock('free', { timeoutMs: 2000 }, () => 'held');
     await setImmediate();
     holdFor(self, 3500);
     assert.deepEqual(await Promise.all([put, locked]), [{ ok: true, value: 1 }, 'held']);

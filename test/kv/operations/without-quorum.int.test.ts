@@ -1,7 +1,7 @@
 /** Nobody waits for ever for what a node that is cut off, or stopped, cannot give. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, once, PaxosKV, Paxtor, Register, startQuorate, type StoreError } from '../../../kv/index.ts';
+import { Cluster, kv, leader, once, PaxosKV, startQuorate, withLock, type StoreError } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram } from '../../kit/programs.ts';
@@ -21,7 +21,7 @@ test('without a quorum a lock that is wanted at once is refused, and one that is
     const [n1] = cluster.nodes;
     cluster.cut(n1);
     await cluster.advance(10_000);
-    const lock = (options: object): Promise<unknown> => n1.run(() => Paxtor.withLock('job', options, () => 1));
+    const lock = (options: object): Promise<unknown> => n1.run(() => withLock('job', options, () => 1));
     await assert.rejects(lock({ ifAvailable: true }), { code: 'no_quorum' });
     await assert.rejects(lock({ timeoutMs: 100 }), { code: 'timeout', message: /there was no quorum/ });
   }));
@@ -31,7 +31,7 @@ test('who observes leaders can leave', () =>
     const [n1] = cluster.nodes;
     cluster.cut(n1);
     await n1.run(async () => {
-      const leaders = Leader.observe('job');
+      const leaders = leader.observe('job');
       const [first] = await Promise.all([leaders.next(), leaders.return?.()]);
       assert.equal(first.done, true);
     });
@@ -68,8 +68,8 @@ test('whatever waits for a quorum when its node is stopped ends with stopped', (
     const codes = await n1.run(() =>
       [
         PaxosKV.put('key', 1, patient).then((result) => result.ok || result.error),
-        Register.set('key', 1, patient),
-        Register.change('key', () => 1, patient),
+        kv.set('key', 1, patient),
+        kv.update('key', () => 1, patient),
         once('job', () => 1),
         Cluster.resizeCluster(5),
       ].map((waiting) => waiting.catch(({ code }: StoreError) => code)),

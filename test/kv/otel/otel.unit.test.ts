@@ -3,11 +3,12 @@ import * as api from '@opentelemetry/api';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, PaxosKV, Register, type Quorate } from '../../../kv/index.ts';
+import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../kv/index.ts';
 import { observeMetrics, traceCalls } from '../../../kv/otel/index.ts';
 import { GenServer, Next, type CallResult, type From } from '../../../supervisors/index.ts';
 import { collectSpans, inSpan, linesOf, seen } from '../../kit/spans.ts';
 import { withInside } from '../kit/cluster-inside.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 class Echo extends GenServer {
   override handleCall(request: unknown, _from: From, state: unknown): CallResult<unknown, unknown> {
@@ -42,7 +43,7 @@ test('the SDK of OpenTelemetry collects what the text for Prometheus says, until
     const reader = new Reader();
     const provider = new MeterProvider({ readers: [reader] });
     const stop = observeMetrics(first, provider.getMeter('quorate'));
-    await first.kv.put('k', 1);
+    await paxosKvOf(first).put('k', 1);
     t.mock.method(first, 'health', () => ({ live: false }));
     const samples = (await first.metricsText()).split('\n').filter((line) => /^\w.* [\d.e-]+$/.test(line));
     const seen = await reader.read();
@@ -53,7 +54,7 @@ test('the SDK of OpenTelemetry collects what the text for Prometheus says, until
     // more when something happened for the first time since
     assert.ok(samples.length > 0 && seen.size >= samples.length, `${seen.size} of ${samples.length}`);
     stop();
-    await first.kv.put('another', 1);
+    await paxosKvOf(first).put('another', 1);
     // The SDK goes on with what it was told last.
     assert.equal((await reader.read()).get(`quorate_operation_seconds_count ${JSON.stringify(of)}`), 1);
     observeMetrics(second, provider.getMeter('second'));
@@ -71,10 +72,10 @@ test('operations of the store are spans; what they need of other processes and n
       await PaxosKV.put('k', 1);
       await PaxosKV.keys();
       await PaxosKV.get(['no', 'such']);
-      await Register.change('r', (count: number | null) => (count ?? 0) + 1);
-      const wrong = Register.change('k', () => 2);
+      await kv.update('r', (count: number | null) => (count ?? 0) + 1);
+      const wrong = kv.update('k', () => 2);
       await assert.rejects(wrong, { code: 'write_once' });
-      await Paxtor.withLock('l', () => Register.set('r', 1));
+      await withLock('l', () => kv.set('r', 1));
       await GenServer.call(Paxtor.name('one', Echo), 1);
     });
     await PaxosKV.get('k');

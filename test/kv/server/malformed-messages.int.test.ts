@@ -23,6 +23,7 @@ import { membershipTerms } from '../../fuzz/membership-terms.ts';
 import { freePort } from '../../kit/ports.ts';
 import { readRepositoryTexts } from '../../tooling/repository.ts';
 import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const a = nameAtom;
 /** More than any supervisor forgives. */
@@ -182,7 +183,7 @@ test('known tags with malformed fields end no process of a store on disk and on 
     // This call uses the same connection, so it arrives after the messages.
     await GenServer.call(tuple(CLUSTER, quorate.node.nodeAtom), { kind: 'status' }, { self, timeoutMs: 30_000 });
   });
-  assert.equal((await quorate.kv.put('key', 1)).ok, true);
+  assert.equal((await paxosKvOf(quorate).put('key', 1)).ok, true);
   const alive = new Set((await quorate.node.processes()).map(({ pid }) => pid.key));
   const ended = targets.filter(({ pid }) => !alive.has(pid.key));
   assert.deepEqual(

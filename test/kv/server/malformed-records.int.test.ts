@@ -1,7 +1,7 @@
 /** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, PaxosKV, Paxtor, Register, Schedule, Versions, type StoreError } from '../../../kv/index.ts';
+import { Cluster, cron, kv, leader, PaxosKV, Paxtor, Versions, type StoreError } from '../../../kv/index.ts';
 import { proclaimedKeyOf } from '../../../kv/leader/proclaimed.ts';
 import { LOCK_BUCKET, noticeTerm, readNotice } from '../../../kv/locks/messages.ts';
 import { globalKey } from '../../../kv/node/global-names.ts';
@@ -65,7 +65,7 @@ function withJob(work: (goesOn: () => Promise<unknown>, log: readonly string[]) 
     await quorate.ready();
     await quorate.node.run(async () => {
       let runs = 0;
-      const schedule = Schedule.start('job', 100, () => void (runs += 1));
+      const schedule = cron('job', 100, () => void (runs += 1));
       await eventually(() => runs > 0);
       await work((before = runs) => eventually(() => runs > before + 1), cluster.log);
       await schedule.stop();
@@ -76,12 +76,12 @@ function withJob(work: (goesOn: () => Promise<unknown>, log: readonly string[]) 
 test('a schedule whose record is spoilt says so, and goes on', () =>
   withJob(async (goesOn, log) => {
     for (const spoil of SPOILERS) {
-      await Register.change<unknown>(recordKeyOf('job'), (record) => spoil(record as ScheduleRecord), OWN);
-      await Schedule.list();
+      await kv.update<unknown>(recordKeyOf('job'), (record) => spoil(record as ScheduleRecord), OWN);
+      await cron.list();
       await goesOn();
     }
     await PaxosKV.put(recordKeyOf('barred'), 1, OWN);
-    Schedule.start('barred', 100, () => undefined);
+    cron('barred', 100, () => undefined);
     await eventually(() => log.some((line) => line.includes('schedule barred cannot run')));
     assert.equal(log.filter((line) => line.includes('job has lost its past')).length, SPOILERS.length);
   }));
@@ -89,9 +89,9 @@ test('a schedule whose record is spoilt says so, and goes on', () =>
 test('a schedule whose record is no term says so, and goes on when that is removed', () =>
   withJob(async (goesOn, log) => {
     await writeNoTerm(recordKeyOf('job'));
-    await eventually(() => log.some((line) => /job cannot run.*Schedule.remove/.test(line)));
-    assert.deepEqual(await Schedule.list(), []);
-    await Schedule.remove('job');
+    await eventually(() => log.some((line) => /job cannot run.*cron.remove/.test(line)));
+    assert.deepEqual(await cron.list(), []);
+    await cron.remove('job');
     await goesOn();
   }));
 
@@ -100,12 +100,12 @@ test('an election and a singleton begin without what they cannot read; a campaig
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     await quorate.node.run(async () => {
-      await Register.set(proclaimedKeyOf('vote'), 7, OWN);
-      await using _ = await Leader.campaign('vote', 'me');
-      for await (const { value } of Leader.observe('vote')) if (value === 'me') break;
+      await kv.set(proclaimedKeyOf('vote'), 7, OWN);
+      await using _ = await leader.campaign('vote', 'me');
+      for await (const { value } of leader.observe('vote')) if (value === 'me') break;
       await PaxosKV.put(proclaimedKeyOf('barred'), 7, OWN);
-      await assert.rejects(Leader.campaign('barred', 'me'), { code: 'write_once' });
-      await Register.set(tuple(atom('$handed_over'), 'one'), { casts: 7 }, OWN);
+      await assert.rejects(leader.campaign('barred', 'me'), { code: 'write_once' });
+      await kv.set(tuple(atom('$handed_over'), 'one'), { casts: 7 }, OWN);
       const one = Paxtor.name('one', (self) => Agent.startLink(() => 1, { self }));
       assert.ok(await Paxtor.whereis(one));
     });
@@ -133,7 +133,7 @@ test('what is written in the place of a global name, or of the list of versions,
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     await quorate.node.run(async () => {
-      await Register.set(tuple(atom('$versions'), 'log'), { done: 1 });
+      await kv.set(tuple(atom('$versions'), 'log'), { done: 1 });
       for (const use of [() => Versions.append('log', 1), () => Versions.latest('log')])
         await assert.rejects(use, { message: /something else was written to .*\$versions/ });
       await PaxosKV.put(globalKey('name'), 'nobody', OWN);
@@ -198,7 +198,7 @@ test('nothing is kept of schedules that were stopped', (t) =>
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     const signal = await quorate.node.run(async () => {
-      const schedule = Schedule.start('job', '@daily', () => undefined, { signal: t.signal });
+      const schedule = cron('job', '@daily', () => undefined, { signal: t.signal });
       const { mock } = t.mock.method(AbortController.prototype, 'abort');
       const stopped = schedule.stop();
       const controller = mock.calls.at(-1)?.this as AbortController;

@@ -6,18 +6,19 @@ import type { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
 import { reasonCodes } from '../../kit/log.ts';
 import { until } from '../../kit/wait.ts';
 import { settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, i) => i);
 const RETRY = { noQuorum: 'retry', timeoutMs: 60_000 } as const;
 
 type Three = [Quorate, Quorate, Quorate];
 
-async function putAll({ kv }: Quorate): Promise<void> {
-  for (const key of KEYS) assert.deepEqual(await kv.put(key, key, RETRY), { ok: true, value: key });
+async function putAll({ node }: Quorate): Promise<void> {
+  for (const key of KEYS) assert.deepEqual(await paxosKvOf({ node }).put(key, key, RETRY), { ok: true, value: key });
 }
 
-async function assertHasAll({ kv }: Quorate): Promise<void> {
-  for (const key of KEYS) assert.deepEqual(await kv.get(key, RETRY), { ok: true, value: key });
+async function assertHasAll({ node }: Quorate): Promise<void> {
+  for (const key of KEYS) assert.deepEqual(await paxosKvOf({ node }).get(key, RETRY), { ok: true, value: key });
 }
 
 const untilReports = (node: Quorate, code: string): Promise<void> =>
@@ -41,10 +42,10 @@ for (const [what, setFault] of Object.entries(FAULTS)) {
       for (const node of [n1, n2]) await untilReports(node, 'disk_failed');
       assert.ok(reasonCodes(n1).includes('disk_failed'));
       await cluster.crash(n3);
-      assert.equal((await n2.kv.put('refused', 1, { timeoutMs: 500 })).ok, false);
+      assert.equal((await paxosKvOf(n2).put('refused', 1, { timeoutMs: 500 })).ok, false);
 
       setFault(cluster.disk('/n1/buckets'), false);
-      assert.deepEqual(await n2.kv.put('after', 1, RETRY), { ok: true, value: 1 });
+      assert.deepEqual(await paxosKvOf(n2).put('after', 1, RETRY), { ok: true, value: 1 });
       await assertHasAll(n1);
       assert.ok(cluster.logged.has('disk_recovered'));
       assert.equal(n1.status?.configuration?.epoch, epoch);
@@ -69,7 +70,7 @@ test('a damaged member forms no quorum with a stale one, and keeps its files unt
 
     const [damaged, stale] = await Promise.all([cluster.start(1), cluster.start(3)]);
     await untilReports(stale, 'data_damaged');
-    const answer = await stale.kv.get(0, { timeoutMs: 500 });
+    const answer = await paxosKvOf(stale).get(0, { timeoutMs: 500 });
     assert.ok(!answer.ok && answer.error !== 'not_found', JSON.stringify(answer));
 
     // The new files fit, but the keys do not, so the transfer starts and cannot finish.

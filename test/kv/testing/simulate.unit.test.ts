@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Leader, PaxosKV, Paxtor, Register, Schedule } from '../../../kv/index.ts';
+import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import { simulate, TestCluster, type SimulateOptions } from '../../../kv/testing/index.ts';
 import { crashChannel, currentSelf, Exit, LocalNode } from '../../../runtime/index.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../supervisors/index.ts';
 
 const countVisit = async (): Promise<void> => {
-  const visits = (await Register.get<number>('visits')) ?? 0;
-  await Register.set('visits', visits + 1);
+  const visits = (await kv.get<number>('visits')) ?? 0;
+  await kv.set('visits', visits + 1);
 };
 
 /** Two visits that come at about the same time, on two nodes. Gives what happened. */
@@ -23,7 +23,7 @@ async function visit(seed: number, count: () => Promise<void>): Promise<readonly
       await count();
     };
     await Promise.all([n1.run(count), n2.run(later)]);
-    assert.equal(await n3.run(() => Register.get('visits')), 2);
+    assert.equal(await n3.run(() => kv.get('visits')), 2);
   });
   return story;
 }
@@ -45,7 +45,7 @@ describe('a simulated cluster', () => {
     assert.match(once.message, new RegExp(`seed: ${seed}\\b[^]*n2 has run later`));
     assert.equal(once.message, again.message);
     assert.ok(once.stack?.includes(once.message));
-    for (const other of seeds) await visit(other, () => Paxtor.withLock('visits', countVisit));
+    for (const other of seeds) await visit(other, () => withLock('visits', countVisit));
   });
 
   it('goes on with a majority, and without the rest', () =>
@@ -70,7 +70,7 @@ describe('a simulated cluster', () => {
   it('takes as long as its messages are under way: a round trip for a put, a read, and each half of a lock', () =>
     simulate({ latencyMs: [10, 10], storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
-      const lock = (): Promise<void> => Paxtor.withLock('one', () => undefined);
+      const lock = (): Promise<void> => withLock('one', () => undefined);
       await n1.run(lock);
       const tookMs: number[] = [];
       for (const fn of [() => PaxosKV.put('apple', 1), () => PaxosKV.get('apple'), lock]) {
@@ -136,7 +136,7 @@ describe('a simulated cluster', () => {
     const counter = Paxtor.name('counter', Counter);
     const ran: string[] = [];
     const program = (): unknown =>
-      Schedule.start('report', '0 6 * * *', ({ plannedAt }) => void ran.push(plannedAt.toISOString()));
+      cron('report', '0 6 * * *', ({ plannedAt }) => void ran.push(plannedAt.toISOString()));
     await simulate({ startsAt: '2025-03-30T05:59:00Z', program }, async (cluster) => {
       const [n1, n2, n3] = cluster.nodes;
       await cluster.until(() => ran.length > 0);
@@ -242,7 +242,7 @@ describe('whoever waits for what does not come', () => {
     try {
       await simulate({}, async (cluster) => {
         // each node campaigns in the background, and nobody would catch what became of it
-        for (const node of cluster.nodes) await node.run(() => void Leader.campaign('first', node.name));
+        for (const node of cluster.nodes) await node.run(() => void leader.campaign('first', node.name));
         await cluster.advance(100);
         for (const node of cluster.nodes) cluster.crash(node);
         await new Promise(setImmediate);

@@ -1,7 +1,7 @@
 /** Where nothing is lost a watch tells no gap. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PaxosKV, Paxtor, Register } from '../../../kv/index.ts';
+import { kv, PaxosKV, withLock } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 
 /** Values, and the kinds of other events, as n3 is told them from now on. */
@@ -19,9 +19,9 @@ for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
     simulate({ seed: 1 }, async (cluster) => {
       const told = await watchOnThird(cluster, what);
       await cluster.nodes[0].run(() =>
-        Paxtor.withLock('stock', async (holding) => {
+        withLock('stock', async (holding) => {
           await holding.fence('apples');
-          await Register.set('apples', 1, { holding });
+          await kv.set('apples', 1, { holding });
         }),
       );
       await cluster.advance(20_000);
@@ -33,7 +33,7 @@ for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
       simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
         const told = await watchOnThird(cluster, what);
         const count = async (): Promise<void> => {
-          for (let i = 0; i < 2000; i++) await Register.set('apples', i);
+          for (let i = 0; i < 2000; i++) await kv.set('apples', i);
         };
         await Promise.all(cluster.nodes.slice(0, writers).map((node) => node.run(count)));
         await cluster.advance(1000);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Feed, Learned, type Fed } from '../../../kv/bucket/learner/learner.ts';
 import { Batches } from '../../../kv/bucket/proposer/batches.ts';
 import { EventQueue } from '../../../kv/watch/event-queue.ts';
-import { PaxosKV, Register } from '../../../kv/index.ts';
+import { kv, PaxosKV } from '../../../kv/index.ts';
 import type { Cell, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { afterTurn, realEnv } from '../../../runtime/env.ts';
@@ -70,14 +70,14 @@ test('a large value that stays is not read again, and a change that was not fed 
     const follow = async (): Promise<void> => {
       for await (const event of PaxosKV.watch<string>('k')) if (event.kind === 'value') told.push(event.value.length);
     };
-    await cluster.node('n1').run(() => Register.set('k', LARGE));
+    await cluster.node('n1').run(() => kv.set('k', LARGE));
     await cluster.node('n2').run(() => void follow());
     await cluster.until(() => told.length === 1);
     const { mock } = t.mock.method(Batches.prototype, 'add');
     await cluster.advance(20_000);
     assert.equal(mock.callCount(), 0);
     t.mock.method(Learned.prototype, 'learned', () => undefined);
-    await cluster.node('n1').run(() => Register.set('k', 'small'));
+    await cluster.node('n1').run(() => kv.set('k', 'small'));
     await cluster.advance(7000);
     assert.deepEqual(told, [1e6, 5]);
   }));

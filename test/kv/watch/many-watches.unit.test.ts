@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LearnerServer } from '../../../kv/bucket/learner/learner-server.ts';
 import { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
-import { PaxosKV, Register, startQuorate } from '../../../kv/index.ts';
+import { kv, PaxosKV, startQuorate } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { EventQueue } from '../../../kv/watch/event-queue.ts';
 import { askTogether } from '../../../kv/watch/together.ts';
@@ -29,7 +29,7 @@ test('what is fed to many watches at once is taken in many turns', async (t) => 
   const quorate = await startQuorate({ name: 'alone@127.0.0.1', cookie: 'secret', ...alone });
   t.after(() => quorate.stop());
   await quorate.ready();
-  await Register.set('k', 1);
+  await kv.set('k', 1);
   const told: unknown[] = [];
   for (let i = 0; i < 100; i++) void follow('k', told);
   await until(() => told.length === 100);
@@ -41,7 +41,7 @@ test('what is fed to many watches at once is taken in many turns', async (t) => 
     for (const untilMs = performance.now() + 2; performance.now() < untilMs;);
     return [];
   });
-  await Register.set('k', 2);
+  await kv.set('k', 2);
   await until(() => taken >= 100);
   assert.ok(most <= 60, `${most}`);
 });
@@ -49,7 +49,7 @@ test('what is fed to many watches at once is taken in many turns', async (t) => 
 for (const what of [{ key: 'k' }, { prefix: 'k' }])
   test(`a hundred watches of ${JSON.stringify(what)} read its value a few times, and each has its own copy`, (t) =>
     simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
-      await cluster.node('n1').run(() => Register.set('k', {}));
+      await cluster.node('n1').run(() => kv.set('k', {}));
       const { mock } = t.mock.method(ProposerEngine.prototype, 'run');
       const told: unknown[] = [];
       await cluster.node('n2').run(() => void Array.from({ length: 100 }, () => follow(what, told)));
@@ -88,7 +88,7 @@ for (const isFeeding of [true, false])
         Next.noreply(state),
       );
       for (let i = 0; i < 70; i++) {
-        if (isFeeding) await cluster.node('n1').run(() => Register.set('busy', i));
+        if (isFeeding) await cluster.node('n1').run(() => kv.set('busy', i));
         await cluster.advance(100);
       }
       mock.restore();
@@ -110,7 +110,7 @@ test('a gap and a value that overfill a queue have both to be made up for', asyn
 test('what a first look has told is not told again by a feed that lags by several lives of the key', () =>
   simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
-    await n1.run(() => Promise.all(Array.from({ length: 120 }, (_, i) => Register.set(`p${i}`, 0))));
+    await n1.run(() => Promise.all(Array.from({ length: 120 }, (_, i) => kv.set(`p${i}`, 0))));
     const key = (await n1.run(() => PaxosKV.keys({ prefix: 'p' })))[50];
     const told: unknown[] = [];
     const watch = await n1.run(() => PaxosKV.watch({ prefix: 'p' }, { eventsMax: 20 })[Symbol.asyncIterator]());
@@ -121,7 +121,7 @@ test('what a first look has told is not told again by a feed that lags by severa
       }
     };
     const write = async (value: number | null): Promise<void> => {
-      await n2.run(() => Register.change(key, () => value));
+      await n2.run(() => kv.update(key, () => value));
       await cluster.advance(value === null ? 15_000 : 0); // until it is forgotten
     };
     await n1.run(() => read(1));

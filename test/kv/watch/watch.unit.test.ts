@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { localBucket } from '../../../kv/bucket/local.ts';
-import { Bucket, Cluster, PaxosKV, Register, startQuorate, type Quorate, type WatchEvent } from '../../../kv/index.ts';
+import { Bucket, Cluster, kv, PaxosKV, startQuorate, type Quorate, type WatchEvent } from '../../../kv/index.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
@@ -70,10 +70,10 @@ const add = (value: number | null): number => (value ?? 0) + 1;
 test('a watch begins with the present value, and tells every change on every node in order', async () => {
   await withInside(async (cluster) => {
     const nodes = await startThree(cluster);
-    await Register.set('config', 0);
+    await kv.set('config', 0);
     const all = nodes.map((node) => watchOn(node, 'config'));
     for (const watching of all) assert.deepEqual(await told(watching), ['config', 0]);
-    for (let i = 1; i <= 30; i++) await nodes[i % 3]?.node.run(() => Register.change<number>('config', add));
+    for (let i = 1; i <= 30; i++) await nodes[i % 3]?.node.run(() => kv.update<number>('config', add));
     for (const watching of all) {
       let last = '';
       for (let i = 1; i <= 30; i++) {
@@ -90,10 +90,10 @@ test('also of changes that many make at once on all nodes nothing is missing', a
   await withInside(async (cluster) => {
     const nodes = await startThree(cluster);
     const all = [...nodes.map((node) => watchOn(node, 'count')), watchOn(nodes[0], { prefix: 'co' })];
-    await Register.change<number>('count', add);
+    await kv.update<number>('count', add);
     for (const watching of all) assert.deepEqual(await told(watching), ['count', 1]);
     const changes = Array.from({ length: 45 }, (_, i) =>
-      (nodes[i % 3] as Quorate).node.run(() => Register.change<number>('count', add)),
+      (nodes[i % 3] as Quorate).node.run(() => kv.update<number>('count', add)),
     );
     await Promise.allSettled(changes);
     const last = await PaxosKV.get<number>('count');
@@ -108,13 +108,13 @@ test('also of changes that many make at once on all nodes nothing is missing', a
 test('a membership change that requires a state transfer of all members is a gap', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
-    await Register.set('key', 1);
+    await kv.set('key', 1);
     const watching = watchOn(a, 'key');
     assert.deepEqual(await told(watching), ['key', 1]);
     await c.stop();
     await a.node.run(() => Cluster.resizeCluster(2));
     assert.equal(await told(watching), 'gap: restarted');
-    await b.node.run(() => Register.set('key', 2));
+    await b.node.run(() => kv.set('key', 2));
     let event = await told(watching);
     while (event === 'gap: restarted') event = await told(watching);
     assert.deepEqual(event, ['key', 2]);
@@ -193,13 +193,13 @@ test('a prefix hears of keys that come and go', async () => {
 test('after its acceptor or learner was restarted a watch tells a gap, and goes on', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
-    await Register.set('key', 1);
+    await kv.set('key', 1);
     const watching = PaxosKV.watch('key');
     assert.deepEqual(await told(watching), ['key', 1]);
     for (const [i, name] of ['PaxosKV.Acceptor', 'PaxosKV.Learner'].entries()) {
       await killed(a, name);
       assert.equal(await told(watching), 'gap: restarted');
-      await Register.set('key', i + 2);
+      await kv.set('key', i + 2);
       assert.deepEqual(await told(watching), ['key', i + 2]);
     }
     await watching.return?.();
@@ -209,14 +209,14 @@ test('after its acceptor or learner was restarted a watch tells a gap, and goes 
 test('what was changed while hints were lost is found by looking, and the changes between are a gap', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startThree(cluster);
-    await Register.set('key', 1);
+    await kv.set('key', 1);
     const watching = PaxosKV.watch('key');
     assert.deepEqual(await told(watching), ['key', 1]);
     const shared = localBucket(a.node.scheduler, 'PaxosKV');
     assert.ok(shared);
     const { learner } = shared;
     Object.assign(shared, { learner: null }); // this node's acceptor tells nobody
-    for (const value of [2, 3]) await b.node.run(() => Register.set('key', value));
+    for (const value of [2, 3]) await b.node.run(() => kv.set('key', value));
     assert.equal(await told(watching), 'gap: missed');
     assert.deepEqual(await told(watching), ['key', 3]);
     Object.assign(shared, { learner });
@@ -227,15 +227,15 @@ test('what was changed while hints were lost is found by looking, and the change
 test('a gap of a prefix does not stand for a later one of a key that had not changed', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startThree(cluster);
-    await Register.set('key', 1);
+    await kv.set('key', 1);
     const watching = PaxosKV.watch({ prefix: 'k' });
     assert.deepEqual(await told(watching), ['key', 1]);
     await killed(a, 'PaxosKV.Learner');
     assert.equal(await told(watching), 'gap: restarted');
-    await Register.set('kin', 1);
+    await kv.set('kin', 1);
     assert.deepEqual(await told(watching), ['kin', 1]);
     Object.assign(localBucket(a.node.scheduler, 'PaxosKV') ?? assert.fail(), { learner: null });
-    for (const value of [2, 3]) await b.node.run(() => Register.set('key', value));
+    for (const value of [2, 3]) await b.node.run(() => kv.set('key', value));
     // a look between the two finds 2
     assert.notDeepEqual(await told(watching), ['key', 3]);
     await watching.return?.();
@@ -245,10 +245,10 @@ test('a gap of a prefix does not stand for a later one of a key that had not cha
 test('a reader that does not keep up costs a bounded number of events, finds a gap, and then the present value', async () => {
   await withInside(async (cluster) => {
     await startThree(cluster);
-    await Register.set('key', 0);
+    await kv.set('key', 0);
     const watching = PaxosKV.watch('key', { eventsMax: 5 });
     assert.deepEqual(await told(watching), ['key', 0]);
-    for (let i = 1; i <= 40; i++) await Register.set('key', i);
+    for (let i = 1; i <= 40; i++) await kv.set('key', i);
     const values: unknown[] = [];
     for (;;) {
       const event = await next(watching);
@@ -275,7 +275,7 @@ test('a node that is no member watches what the members learn', async () => {
     await surplus.node.run(() => PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 5000 }));
     const it = watchOn(surplus, 'key');
     const first = told(it);
-    for (let i = 0; i < 5; i++) await a.node.run(() => Register.set('key', i));
+    for (let i = 0; i < 5; i++) await a.node.run(() => kv.set('key', i));
     const seen = [await first];
     while (JSON.stringify(seen.at(-1)) !== '["key",4]') seen.push(await told(it));
     assert.ok(
@@ -289,7 +289,7 @@ test('a node that is no member watches what the members learn', async () => {
 test('a watch ends with its signal, with a break, with return and with the calling process, and leaves no process', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
-    await Register.set('key', 1);
+    await kv.set('key', 1);
     const learner = localBucket(a.node.scheduler, 'PaxosKV')?.learner;
     const isOver = (): Promise<void> => eventually(() => learner?.isWatched === false);
     const controller = new AbortController();

@@ -56,14 +56,14 @@ test('pending calls keep the OS process alive, and an open file does not', async
 test('a node without a data directory starts no I/O thread, and a node with one starts one', async (t) => {
   const options = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 };
   const source = `
-    import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
+    import { PaxosKV, startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
     let workers = 0;
     process.on('worker', () => workers++);
     for (const [storage, dataDir] of [['memory', null], ['disk', ${JSON.stringify(createDirectory(t))}]]) {
       const options = { ...${JSON.stringify(options)}, threads: 0, bootstrap: 'new', logger: false };
       const quorate = await startQuorate({ ...options, storage, dataDir });
       await quorate.ready();
-      await quorate.kv.put('key', 1);
+      await PaxosKV.put('key', 1);
       await quorate.stop();
       console.log(String(workers));
     }

@@ -21,12 +21,12 @@ class Visits extends GenServer {
   handleCall(add, _from, count) { return Next.reply(count + add, count + add); }
 }
 async function use() {
-  const lock = await Paxtor.withLock('job', async ({ state }) => state);
+  const lock = await withLock('job', async ({ state }) => state);
   return lock + ' ' + (await GenServer.call(Paxtor.name('visits', Visits), 1));
 }
 `;
 const IMPORTS = `
-import { Paxtor, startQuorate } from 'quorate';
+import { Paxtor, startQuorate, withLock } from 'quorate';
 import { GenServer, Next } from 'quorate/supervisors';
 `;
 /** Starts, says what it got, and stops. */

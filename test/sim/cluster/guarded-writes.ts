@@ -57,7 +57,7 @@ export class GuardedWrites {
     const highest = this.#highest;
     const before = highest.get(ask.key) ?? '';
     try {
-      await this.#world.system.Register.set(`guarded by ${ask.key}`, ask.id, { holding: unaware });
+      await this.#world.system.kv.set(`guarded by ${ask.key}`, ask.id, { holding: unaware });
     } catch (error) {
       if ((error as { readonly code?: string }).code !== 'fenced') return;
       this.counts.fenced += 1;

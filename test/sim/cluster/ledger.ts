@@ -148,10 +148,10 @@ export class Ledger {
   }
 
   async #write({ key, isWriteOnce, attempted }: Item): Promise<boolean> {
-    const { PaxosKV, Register } = this.#world.system;
+    const { kv, PaxosKV } = this.#world.system;
     const options = { bucket, timeoutMs: WRITE_MS };
     if (isWriteOnce) return (await PaxosKV.put(key, attempted, options)).ok;
-    await (attempted === DELETED ? Register.delete(key, options) : Register.set(key, attempted, options));
+    await (attempted === DELETED ? kv.delete(key, options) : kv.set(key, attempted, options));
     return true;
   }
 

@@ -181,7 +181,7 @@ export class LockWork {
       timeoutMs,
       takeover: isFenced ? 'fenced' : 'exclusive',
     } as const;
-    await this.#world.system.Paxtor.withLock(ask.key, options, async (hold: Hold | null) => {
+    await this.#world.system.withLock(ask.key, options, async (hold: Hold | null) => {
       if (hold === null) return;
       if (steal !== null) steal.token = hold.token;
       this.#onHeld(asked, hold, () => false);

@@ -97,16 +97,16 @@ export class Onlookers {
   }
 
   async #step({ place }: Site, key: string, kind: 'set' | 'delete' | 'get', timeoutMs: number): Promise<void> {
-    const { Register } = this.#world.system;
+    const { kv } = this.#world.system;
     const step: Step = { key, kind, calledAt: ++this.#stamp, answeredAt: Infinity, endedAt: Infinity };
     // that of a program that has ended
     for (const lost of this.#steps) if (lost.key === key) lost.endedAt = Math.min(lost.endedAt, step.calledAt);
     this.#steps.push(step);
     this.#world.note(place, `${kind} ${step.calledAt}`, key);
     try {
-      if (kind === 'set') await Register.set(key, [step.calledAt], { timeoutMs });
-      else if (kind === 'delete') step.wasThere = await Register.delete(key, { timeoutMs });
-      else step.read = (await Register.get<number[]>(key, { timeoutMs, noQuorum: 'retry' }))?.[0] ?? null;
+      if (kind === 'set') await kv.set(key, [step.calledAt], { timeoutMs });
+      else if (kind === 'delete') step.wasThere = await kv.delete(key, { timeoutMs });
+      else step.read = (await kv.get<number[]>(key, { timeoutMs, noQuorum: 'retry' }))?.[0] ?? null;
       step.answeredAt = ++this.#stamp;
     } catch (error) {
       const { outcome } = error as { readonly outcome?: string };

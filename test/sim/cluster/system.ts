@@ -27,7 +27,16 @@ export type { BucketContext } from '../../../kv/bucket/context.ts';
 
 export type System = Pick<
   typeof KvModule,
-  'startQuorate' | 'PaxosKV' | 'CASPaxos' | 'Register' | 'Cluster' | 'Bucket' | 'Paxtor' | 'DEFAULT_BUCKET' | 'redis'
+  | 'startQuorate'
+  | 'PaxosKV'
+  | 'CASPaxos'
+  | 'kv'
+  | 'withLock'
+  | 'Cluster'
+  | 'Bucket'
+  | 'Paxtor'
+  | 'DEFAULT_BUCKET'
+  | 'redis'
 > &
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof LocalModule, 'localBucket'> &

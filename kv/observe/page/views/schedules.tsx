@@ -21,8 +21,8 @@ export function SchedulesView(): JSX.Element {
           <Empty>
             {chosen['find'] === undefined ? (
               <>
-                There is none. <code>Schedule.start('report', '0 6 * * *', job)</code> on every instance makes one, and
-                each time it runs on one of them.
+                There is none. <code>cron('report', '0 6 * * *', job)</code> on every instance makes one, and each time
+                it runs on one of them.
               </>
             ) : (
               `No schedule has “${chosen['find']}” in its name.`

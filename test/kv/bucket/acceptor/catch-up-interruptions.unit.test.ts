@@ -1,7 +1,7 @@
 /** A member with a disk fetches what it has missed, whatever comes in between. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Register } from '../../../../kv/index.ts';
+import { kv } from '../../../../kv/index.ts';
 import { storageAt } from '../../../../kv/storage/replica.ts';
 import type { Storage } from '../../../../kv/storage/storage.ts';
 import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
@@ -14,7 +14,7 @@ const storageOf = (cluster: TestCluster): Storage =>
 const heldBy = (cluster: TestCluster): number =>
   [...(storageOf(cluster).tables.get('PaxosKV')?.acceptor.keys ?? [])].filter(([, { cell }]) => cell?.live).length;
 const fill = (cluster: TestCluster): Promise<unknown> =>
-  cluster.node('n1').run(() => Promise.all(KEYS.map((key) => Register.set(key, 'value'))));
+  cluster.node('n1').run(() => Promise.all(KEYS.map((key) => kv.set(key, 'value'))));
 
 test('what it has dropped while its disk was overloaded', (t) =>
   simulate(OPTIONS, async (cluster) => {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { BucketContext } from '../../../../kv/bucket/context.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
-import { Register } from '../../../../kv/index.ts';
+import { kv } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
 import { mountDisk, skipWithoutMounts } from '../../../kit/machine.ts';
@@ -23,7 +23,7 @@ async function mostAtOnce(count: number, bytes: number): Promise<number> {
   await simulate({ storage: 'disk', locks: false }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     cluster.crash(n3);
-    await n1.run(() => Promise.all(Array.from({ length: count }, (_, i) => Register.set(i, 'x'.repeat(bytes)))));
+    await n1.run(() => Promise.all(Array.from({ length: count }, (_, i) => kv.set(i, 'x'.repeat(bytes)))));
     await cluster.restart(n3);
     const { proposer, acceptor } = localBucket(n3.quorate.node.scheduler, 'PaxosKV') as BucketContext;
     await cluster.until(() => {
@@ -43,7 +43,7 @@ test('a member whose list cannot be read is asked again', (t) =>
   simulate({ storage: 'disk', locks: false, seed: 1 }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     cluster.crash(n3);
-    await n1.run(() => Register.set('key', 1));
+    await n1.run(() => kv.set('key', 1));
     let spoilt = 0;
     const call = GenServer.call.bind(GenServer) as (...args: unknown[]) => Promise<unknown>;
     t.mock.method(GenServer, 'call', async (to: unknown, request: { kind?: string }, ...rest: unknown[]) => {

@@ -9,7 +9,7 @@ import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../../../kv
 import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
 import { entryText, readHeadText } from '../../../../kv/bucket/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../../../kv/server/selector.ts';
-import { PaxosKV, Register } from '../../../../kv/index.ts';
+import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { encodeKey } from '../../../../kv/key.ts';
 import { presentScheduler } from '../../../../kv/server/scheduler.ts';
 import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../../../kv/paxos/change.ts';
@@ -112,8 +112,8 @@ for (const nodes of [3, 5])
     simulate({ nodes, seeds: 3, latencyMs: [1, 20], storage: 'memory' }, async (cluster) => {
       const [n1, ...others] = cluster.nodes;
       const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
-      await n1.run(() => Promise.all(keys.map((key, i) => (i < 5 ? PaxosKV.put(key, 1) : Register.set(key, 1)))));
-      await n1.run(() => Register.set('ended', 1).then(() => Register.delete('ended')));
+      await n1.run(() => Promise.all(keys.map((key, i) => (i < 5 ? PaxosKV.put(key, 1) : kv.set(key, 1)))));
+      await n1.run(() => kv.set('ended', 1).then(() => kv.delete('ended')));
       const seen = new Set<string>();
       const stop = new AbortController();
       const listing = n1.run(async (self) => {
@@ -165,15 +165,15 @@ for (const [fault, wrong] of Object.entries(WRONG_PARTS))
 test('a delete that one member has accepted hides no key that is still read afterwards', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 3, storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
-    await n1.run(() => Register.set('k', 1));
+    await n1.run(() => kv.set('k', 1));
     for (const other of ['n2', 'n3']) cluster.cut(n1, other);
     await assert.rejects(
-      n1.run(() => Register.delete('k', { timeoutMs: 1000 })),
+      n1.run(() => kv.delete('k', { timeoutMs: 1000 })),
       { code: 'unknown' },
     );
     const listed = await cluster.node('n4').run(() => PaxosKV.keys({ strict: true }));
     cluster.crash(n1);
-    assert.deepEqual(listed, { ok: true, value: (await n2.run(() => Register.get('k'))) === null ? [] : ['k'] });
+    assert.deepEqual(listed, { ok: true, value: (await n2.run(() => kv.get('k'))) === null ? [] : ['k'] });
   }));
 
 test('nor does one that is on no disk', async (t) => {
@@ -181,10 +181,10 @@ test('nor does one that is on no disk', async (t) => {
   t.after(() => world.end());
   const run = <T>(fn: () => Promise<T>): Promise<T> | undefined => world.sites[0]?.quorate?.node.run(fn);
   await world.slowDownTo(1);
-  await world.settled(run(() => Register.set('k', 1)));
+  await world.settled(run(() => kv.set('k', 1)));
   await world.run(world.nowMs + 500);
   for (const site of world.sites) site.diskBackMs = world.nowMs + 60_000;
-  run(() => Register.delete('k'))?.catch(() => undefined);
+  run(() => kv.delete('k'))?.catch(() => undefined);
   for (const afterMs of [100, 20_000]) {
     await world.run(world.nowMs + afterMs);
     assert.equal((await world.settled(run(() => PaxosKV.keys({ strict: true }))))?.ok, false);
@@ -194,7 +194,7 @@ test('nor does one that is on no disk', async (t) => {
 test('nor one that is tried again and again', () =>
   simulate({ nodes: 1, seeds: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
-      await Register.set('k', 1);
+      await kv.set('k', 1);
       const checked = encodeKey('k');
       assert.ok(checked.ok);
       let round = 0;
@@ -210,8 +210,9 @@ test('a list does not take part in writes that are under way', () =>
     const stop = new AbortController();
     const flip = async (_: unknown, key: number): Promise<void> => {
       while (!stop.signal.aborted)
-        await Register.set(key, 1)
-          .then(() => Register.delete(key))
+        await kv
+          .set(key, 1)
+          .then(() => kv.delete(key))
           .catch(() => undefined);
     };
     const writers = [n1, n2].map((node) => node.run(() => Promise.all(Array.from({ length: 10 }, flip))));

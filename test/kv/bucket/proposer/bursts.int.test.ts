@@ -1,7 +1,7 @@
 /** More at once than can be answered at once. */
 import assert from 'node:assert/strict';
 import { mock as mocks, test } from 'node:test';
-import { Paxtor, PaxosKV, Register, type Quorate } from '../../../../kv/index.ts';
+import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/index.ts';
 import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
 import { Outbox } from '../../../../runtime/dist/outbox.ts';
 import { eventually, withInside } from '../../kit/cluster-inside.ts';
@@ -13,23 +13,23 @@ test('thousands of operations at once are all answered, in their turn, and large
     const [first, second] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const value = 'x'.repeat(10_000);
     const keys = Array.from({ length: 3000 }, (_, i) => `key ${i}`);
-    await first.node.run(() => Promise.all(keys.map((key) => Register.set(key, value, PATIENT))));
-    const read = await second.node.run(() => Promise.all(keys.map((key) => Register.get(key, PATIENT))));
+    await first.node.run(() => Promise.all(keys.map((key) => kv.set(key, value, PATIENT))));
+    const read = await second.node.run(() => Promise.all(keys.map((key) => kv.get(key, PATIENT))));
     assert.ok(read.every((one) => one === value));
     const large = 'x'.repeat(1_000_000);
     const few = keys.slice(0, 20);
-    await first.node.run(() => Promise.all(few.map((key) => Register.set(key, large, PATIENT))));
+    await first.node.run(() => Promise.all(few.map((key) => kv.set(key, large, PATIENT))));
   }));
 
 test('an operation whose turn does not come in time is not done', () =>
   withInside(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     await first.node.run(async () => {
-      const many = Array.from({ length: 5000 }, (_, i) => Register.set(`key ${i}`, i, PATIENT));
-      const late = Register.set('late', 1, { timeoutMs: 0 });
+      const many = Array.from({ length: 5000 }, (_, i) => kv.set(`key ${i}`, i, PATIENT));
+      const late = kv.set('late', 1, { timeoutMs: 0 });
       await assert.rejects(late, { code: 'no_quorum', outcome: 'not-applied' });
       await Promise.all(many);
-      assert.equal(await Register.get('late'), null);
+      assert.equal(await kv.get('late'), null);
     });
   }));
 
@@ -42,9 +42,9 @@ test('thousands who stop waiting for a lock at once leave in few steps, and the 
       return ofLocks.flatMap(({ operations }) => operations).reduce((sum, { count }) => sum + count, 0);
     };
     const lock = (signal?: AbortSignal): Promise<void> =>
-      quorate.node.run(() => Paxtor.withLock('hot', signal === undefined ? {} : { signal }, () => undefined));
+      quorate.node.run(() => withLock('hot', signal === undefined ? {} : { signal }, () => undefined));
     let release: (() => void) | undefined;
-    const held = quorate.node.run(() => Paxtor.withLock('hot', () => new Promise<void>((free) => (release = free))));
+    const held = quorate.node.run(() => withLock('hot', () => new Promise<void>((free) => (release = free))));
     await eventually(() => release !== undefined);
     const gone = new AbortController();
     const crowd = Array.from({ length: 2000 }, () => lock(gone.signal).catch(() => undefined));

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import { outcomeOf } from '../../../../kv/bucket/redis/upkeep.ts';
-import { locks, PaxosKV, Paxtor, Register, Versions, type StoreError } from '../../../../kv/index.ts';
+import { kv, locks, PaxosKV, Paxtor, Versions, withLock, type StoreError } from '../../../../kv/index.ts';
 import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
@@ -42,7 +42,7 @@ async function writes(nodes: readonly TestNode[], forMs: number): Promise<number
   let count = 0;
   const write = async (): Promise<void> => {
     for (const end = Date.now() + forMs; Date.now() < end; await sleep(100))
-      await Register.set('key', count).then(() => (count += 1), codeOf);
+      await kv.set('key', count).then(() => (count += 1), codeOf);
   };
   await Promise.all(nodes.map((node) => node.run(write)));
   return count;
@@ -57,7 +57,7 @@ for (const [options, everyMs, least] of [
 ] as const)
   test(`a stream of reads holds up neither a writer nor itself, with ${options.nodes} nodes`, () =>
     withSeeds(options, async ({ nodes }) => {
-      const reads = stream(nodes, { everyMs, forMs: 10_000 }, () => Register.get('key'));
+      const reads = stream(nodes, { everyMs, forMs: 10_000 }, () => kv.get('key'));
       const [failed, count] = await Promise.all([reads, writes(nodes.slice(0, 1), 10_000)]);
       assert.deepEqual(failed, []);
       assert.ok(count >= least, `${count} writes`);
@@ -92,7 +92,7 @@ for (const [latencyMs, mostMs] of [
       const write = async (pauseMs: number): Promise<void> => {
         for (const endMs = Date.now() + 4000; Date.now() < endMs; await sleep(pauseMs)) {
           const beganMs = Date.now();
-          await Register.set('key', 1);
+          await kv.set('key', 1);
           longestMs = Math.max(longestMs, Date.now() - beganMs);
         }
       };
@@ -107,14 +107,14 @@ for (const isWrittenAgain of [false, true])
       const [first, second] = cluster.nodes;
       // each member collects some of them
       const keys = [...'abcdefgh'];
-      await first.run(() => Promise.all(keys.map((key) => Register.set(key, 1))));
-      await second.run(() => Promise.all(keys.map((key) => Register.delete(key))));
+      await first.run(() => Promise.all(keys.map((key) => kv.set(key, 1))));
+      await second.run(() => Promise.all(keys.map((key) => kv.delete(key))));
       await cluster.advance(12_000);
       cluster.cut('n3');
       for (const key of keys) {
-        if (isWrittenAgain) await second.run(() => void Register.set(key, 2).catch(codeOf));
+        if (isWrittenAgain) await second.run(() => void kv.set(key, 2).catch(codeOf));
         await cluster.advance(2.2);
-        assert.equal(await first.run(() => Register.set(key, 3)), 3);
+        assert.equal(await first.run(() => kv.set(key, 3)), 3);
       }
     }));
 
@@ -123,8 +123,8 @@ test('a node does not collect a key while it changes it', () =>
     node.run(async (self) => {
       const key = canonicalKey('key');
       const proposer = localBucket(innerOf(self).scheduler, 'PaxosKV')?.proposer ?? assert.fail();
-      await Register.set('key', 1);
-      const deleted = Register.delete('key');
+      await kv.set('key', 1);
+      const deleted = kv.delete('key');
       await sleep(1);
       assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'gave_up');
       await deleted;
@@ -136,13 +136,13 @@ test('who waits for another one on its key hears soon that there is no quorum', 
   withSeeds(FAR, async (cluster) => {
     const [first] = cluster.nodes;
     const busy = writes(cluster.nodes.slice(0, 2), 3000);
-    const reads = stream(cluster.nodes.slice(0, 2), { everyMs: 20, forMs: 2000 }, () => Register.get('key'));
+    const reads = stream(cluster.nodes.slice(0, 2), { everyMs: 20, forMs: 2000 }, () => kv.get('key'));
     await cluster.advance(1500);
     for (const node of cluster.nodes.slice(2)) cluster.crash(node);
     await cluster.until(() => first.quorate.status?.hasQuorum === false);
     const beganMs = cluster.now.getTime();
     await assert.rejects(
-      first.run(() => Register.get('key')),
+      first.run(() => kv.get('key')),
       { code: 'no_quorum' },
     );
     assert.ok(cluster.now.getTime() - beganMs < 3000);
@@ -174,7 +174,7 @@ test('more changes of a key than it can take leave it as many as it can take', (
     const doneAtMs: number[] = [];
     const endMs = cluster.now.getTime() + 15_000;
     await stream(cluster.nodes.slice(0, 1), { everyMs: 20, forMs: 15_000 }, async () => {
-      await Register.set('key', 1, { timeoutMs: 3000 });
+      await kv.set('key', 1, { timeoutMs: 3000 });
       doneAtMs.push(Date.now());
     });
     const { length } = doneAtMs.filter((ms) => ms > endMs - 5000 && ms < endMs);
@@ -200,13 +200,13 @@ test('a lock is handed on while crowds are still being queued, and those who lef
     let grants = 0;
     const leaving = new AbortController();
     const want = (): Promise<unknown> =>
-      Paxtor.withLock('lock', { signal: leaving.signal }, () => void (grants += 1)).catch(codeOf);
+      withLock('lock', { signal: leaving.signal }, () => void (grants += 1)).catch(codeOf);
     const crowds = cluster.nodes.map((node) => node.run(() => Promise.all(Array.from({ length: 150 }, want))));
     await cluster.advance(20_000);
     assert.ok(grants >= 10, `${grants} grants`);
     leaving.abort();
     await Promise.all(crowds);
-    await cluster.nodes[0].run(() => Paxtor.withLock('lock', { timeoutMs: 4000 }, () => undefined));
+    await cluster.nodes[0].run(() => withLock('lock', { timeoutMs: 4000 }, () => undefined));
   }));
 
 for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
@@ -215,7 +215,7 @@ for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
       const fromMs = cluster.now.getTime() + 5000;
       let grants = 0;
       const failed = await stream(cluster.nodes, { everyMs: 50, forMs: 15_000 }, () =>
-        Paxtor.withLock('lock', options, (lock) => void (grants += Number(lock !== null && Date.now() > fromMs))),
+        withLock('lock', options, (lock) => void (grants += Number(lock !== null && Date.now() > fromMs))),
       );
       assert.ok(grants >= 15, `${grants} grants`);
       assert.ok(failed.every((code) => code === 'timeout'));
@@ -229,8 +229,8 @@ test('waiters keep their order while others give up around them, and through an 
     cluster.cut(node);
     const asked = stream([node], { everyMs: 200, forMs: 10_000 }, () => {
       const i = count++;
-      Paxtor.withLock('lock', { timeoutMs: 500 }, () => undefined).catch(codeOf);
-      return Paxtor.withLock('lock', { timeoutMs: 60_000 }, () => void served.push(i));
+      withLock('lock', { timeoutMs: 500 }, () => undefined).catch(codeOf);
+      return withLock('lock', { timeoutMs: 60_000 }, () => void served.push(i));
     });
     await cluster.advance(5500);
     cluster.heal();
@@ -248,10 +248,10 @@ test('a change that was slow long ago costs no waiter its place', () =>
     cluster.cut(node);
     const done = node.run(
       async () => {
-        const { waits } = await Paxtor.withLock('lock', async () => {
+        const { waits } = await withLock('lock', async () => {
           await sleep(60_000);
           const wait = (timeoutMs: number): Promise<unknown> =>
-            Paxtor.withLock('lock', { timeoutMs }, () => served.push(timeoutMs)).catch(codeOf);
+            withLock('lock', { timeoutMs }, () => served.push(timeoutMs)).catch(codeOf);
           const all = Promise.all([10_000, 10_600, Infinity].map(wait));
           await sleep(10_300);
           return { waits: all };
@@ -270,10 +270,10 @@ test('without a quorum who does not wait is refused behind a crowd too, and leav
   simulate({}, async (cluster) => {
     const [node] = cluster.nodes;
     const refused = (): Promise<void> =>
-      assert.rejects(Paxtor.withLock('lock', { ifAvailable: true }, String), { code: 'no_quorum' });
+      assert.rejects(withLock('lock', { ifAvailable: true }, String), { code: 'no_quorum' });
     cluster.cut(node);
     await node.run(async (self) => {
-      for (let i = 0; i < 150; i++) Paxtor.withLock('lock', String).catch(codeOf);
+      for (let i = 0; i < 150; i++) withLock('lock', String).catch(codeOf);
       await refused();
       await sleep(30_000);
       for (let i = 0; i < 20; i++) await refused();
@@ -285,7 +285,7 @@ test('who comes just after an outage is not refused with a change that has waite
   simulate({ latencyMs: [1, 2] }, async (cluster) => {
     const [node] = cluster.nodes;
     const share = (ifAvailable: boolean): Promise<boolean> =>
-      node.run(() => Paxtor.withLock('lock', { mode: 'shared', ifAvailable }, (lock) => lock !== null));
+      node.run(() => withLock('lock', { mode: 'shared', ifAvailable }, (lock) => lock !== null));
     cluster.cut(node);
     const first = share(false);
     await cluster.advance(4995);
@@ -297,7 +297,7 @@ test('hundreds who share a lock are in after a few round trips, each with a toke
   simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
     const tokens = new Set<string>();
     const share = (): Promise<void> =>
-      Paxtor.withLock('lock', { mode: 'shared' }, ({ token }) => (tokens.add(token), sleep(1000)));
+      withLock('lock', { mode: 'shared' }, ({ token }) => (tokens.add(token), sleep(1000)));
     const crowd = cluster.nodes[0].run(() => Promise.all(Array.from({ length: 500 }, share)));
     await cluster.advance(500);
     assert.equal(tokens.size, 500);
@@ -308,7 +308,7 @@ test('writes that only just have the time, and would be tried again, keep their 
   simulate({ ...NEAR, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
     const done: number[] = [];
     const set = (i: number): Promise<unknown> =>
-      Register.set('key', i, { noQuorum: 'retry', timeoutMs: 2000 }).then(() => done.push(i), codeOf);
+      kv.set('key', i, { noQuorum: 'retry', timeoutMs: 2000 }).then(() => done.push(i), codeOf);
     await node.run(() => Promise.all(Array.from({ length: 50 }, (_, i) => set(i))));
     assert.ok(done.length > 40);
     assert.deepEqual(

@@ -1,7 +1,7 @@
 /** A burst on large values goes over the wire a few at a time, however small its requests are and however it ends. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { PaxosKV, Register } from '../../../../kv/index.ts';
+import { kv, PaxosKV, type Quorate } from '../../../../kv/index.ts';
 import { Replies } from '../../../../kv/bucket/acceptor/replies.ts';
 import { Batches } from '../../../../kv/bucket/proposer/batches.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
@@ -13,6 +13,7 @@ import { realEnv } from '../../../../runtime/env.ts';
 import { run } from '../../../../runtime/index.ts';
 import { until } from '../../../kit/wait.ts';
 import { withInside } from '../../kit/cluster-inside.ts';
+import { kvOf } from '../../kit/bound.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => i);
 const LATENCY_MS = 20;
@@ -31,18 +32,18 @@ function countReplies(t: TestContext, count: (bytes: number) => void): void {
 /** Of what a node asks before it can have had an answer. */
 async function assertFew(t: TestContext, burst: () => Promise<unknown>[]): Promise<void> {
   await simulate({ nodes: 3, latencyMs: [LATENCY_MS, LATENCY_MS] }, async (cluster) => {
-    for (const key of KEYS) await cluster.node('n1').run(() => Register.set(key, 'x'.repeat(500_000)));
+    for (const key of KEYS) await cluster.node('n1').run(() => kv.set(key, 'x'.repeat(500_000)));
     await cluster.advance(1000);
     const { mock } = t.mock.method(Batches.prototype, 'add');
     const done = cluster.node('n2').run(async () => void (await Promise.all(burst())));
     await cluster.advance(1.5 * LATENCY_MS);
     assert.ok(mock.callCount() > 0 && mock.callCount() < KEYS.length / 3, `${mock.callCount()} requests`);
     await done;
-    assert.equal(await cluster.node('n2').run(() => Register.set('after', 1)), 1);
+    assert.equal(await cluster.node('n2').run(() => kv.set('after', 1)), 1);
   });
 }
 
-test('deletes, whose promises bring the values', (t) => assertFew(t, () => KEYS.map((key) => Register.delete(key))));
+test('deletes, whose promises bring the values', (t) => assertFew(t, () => KEYS.map((key) => kv.delete(key))));
 
 test('reads that all run out of time', (t) =>
   assertFew(t, () => KEYS.map((key) => PaxosKV.get(key, { timeoutMs: 5 }))));
@@ -59,20 +60,20 @@ test('a node without a seat cannot know what it asks for: members answer it a li
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     const client = await cluster.start(4, { threads: 0, clusterSize: 1, join: [cluster.name(1)] });
     await client.ready();
-    for (const key of KEYS) await member?.registers.set(key, 'x'.repeat(500_000));
+    for (const key of KEYS) await kvOf(member as Quorate).set(key, 'x'.repeat(500_000));
     let [inTurn, most] = [0, 0];
     countReplies(t, (bytes) => {
       if (inTurn === 0) setImmediate(() => (inTurn = 0));
       most = Math.max(most, (inTurn += bytes));
     });
-    await Promise.all(KEYS.map((key) => client.registers.delete(key, { timeoutMs: 60_000 })));
+    await Promise.all(KEYS.map((key) => kvOf(client).delete(key, { timeoutMs: 60_000 })));
     assert.ok(most > 500_000 && most < 5e6, `${most} bytes in a turn`);
   }));
 
 test('a steady stream gets through again behind a burst that ran out of time', () =>
   simulate({ nodes: 3, latencyMs: [10, 10] }, (cluster) =>
     cluster.node('n2').run(async () => {
-      await Register.set('large', 'x'.repeat(500_000));
+      await kv.set('large', 'x'.repeat(500_000));
       const read = async (): Promise<boolean> => (await PaxosKV.get('large', { timeoutMs: 300 })).ok;
       const reads = Array.from({ length: 200 }, read);
       for (let i = 0; i < 120; i++) {
@@ -95,7 +96,7 @@ test('a member that is a quorum by itself does not answer the burst of another t
   withInside(async (cluster) => {
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     assert.ok(member);
-    await member.registers.set('large', 'x'.repeat(500_000));
+    await kvOf(member).set('large', 'x'.repeat(500_000));
     const proposer = localBucket(member.node.scheduler, 'PaxosKV')?.proposer;
     const request = { kind: 'get', key: canonicalKey('large'), timeoutMs: 60_000 } as const;
     let answered = 0;

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test, type TestContext } from 'node:test';
-import { Register, startQuorate, Versions, type Quorate, type StoreError } from '../../../../kv/index.ts';
+import { kv, startQuorate, Versions, type Quorate, type StoreError } from '../../../../kv/index.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { eventually, withInside } from '../../kit/cluster-inside.ts';
+import { kvOf } from '../../kit/bound.ts';
 
 const add = (count: number | null): number => (count ?? 0) + 1;
 const times = <T>(length: number, one: () => Promise<T>): Promise<T[]> => Promise.all(Array.from({ length }, one));
@@ -32,7 +33,7 @@ test('each of a burst runs its function twice at most, and one signal has one li
     listeners = Math.max(listeners, getEventListeners(signal, 'abort').length);
     return add(count);
   };
-  const counts = await times(300, () => Register.change('key', counted, { ...PATIENCE, signal }));
+  const counts = await times(300, () => kv.update('key', counted, { ...PATIENCE, signal }));
   assert.equal(new Set(counts).size, 300);
   assert.ok(runs <= 600, `${runs} runs`);
   assert.deepEqual([listeners, getEventListeners(signal, 'abort').length], [1, 0]);
@@ -42,30 +43,30 @@ test('each of a burst runs its function twice at most, and one signal has one li
 
 test('who waits for its turn is aborted, is late or is stopped without having written', async (t) => {
   const [quorate] = await start(t, 1);
-  await Register.change('key', add);
+  await kv.update('key', add);
   const aborting = new AbortController();
-  const before = times(2000, () => Register.change('key', add, PATIENCE));
-  const late = Register.change('key', add, { timeoutMs: 5 }).catch(codeOf);
-  const aborted = Register.change('key', add, { signal: aborting.signal }).catch(codeOf);
-  const after = Register.change('key', add, PATIENCE);
+  const before = times(2000, () => kv.update('key', add, PATIENCE));
+  const late = kv.update('key', add, { timeoutMs: 5 }).catch(codeOf);
+  const aborted = kv.update('key', add, { signal: aborting.signal }).catch(codeOf);
+  const after = kv.update('key', add, PATIENCE);
   assert.equal(await late, 'timeout not-applied');
   aborting.abort();
   assert.equal(await aborted, 'aborted not-applied');
   await before;
   assert.equal(await after, 2002);
-  const cut = times(20_000, () => Register.change('key', add, PATIENCE).catch(codeOf));
+  const cut = times(20_000, () => kv.update('key', add, PATIENCE).catch(codeOf));
   await quorate.stop();
   assert.equal((await cut).at(-1), 'stopped not-applied');
 });
 
 test('one that waits for a quorum keeps no other from hearing that there is none', async (t) => {
   const [first, second] = await start(t, 1, 2);
-  await first.registers.change('key', add);
+  await kvOf(first).update('key', add);
   await second?.stop();
   await eventually(() => first.status?.hasQuorum === false);
   const aborting = new AbortController();
-  const patient = first.registers.change('key', add, { ...PATIENCE, noQuorum: 'retry', signal: aborting.signal });
-  await assert.rejects(first.registers.change('key', add), { code: 'no_quorum' });
+  const patient = kvOf(first).update('key', add, { ...PATIENCE, noQuorum: 'retry', signal: aborting.signal });
+  await assert.rejects(kvOf(first).update('key', add), { code: 'no_quorum' });
   aborting.abort();
   await assert.rejects(patient, { code: 'aborted' });
 });
@@ -77,7 +78,7 @@ test('a burst of appends on the thread of the bucket is not announced all at onc
     const burst = times(500, () => Versions.append('log', 'line', PATIENCE));
     let most = 0;
     for (let top = 0; top < 500;) {
-      const head = await Register.get<{ done: number; open: number[] }>(tuple(atom('$versions'), 'log'));
+      const head = await kv.get<{ done: number; open: number[] }>(tuple(atom('$versions'), 'log'));
       most = Math.max(most, head?.open.length ?? 0);
       top = head?.open.at(-1) ?? head?.done ?? 0;
     }

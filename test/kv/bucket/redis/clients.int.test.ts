@@ -8,7 +8,7 @@ import type { RedisServer } from '../../../../kv/bucket/redis/client.ts';
 import type { Reply } from '../../../../kv/bucket/redis/replies.ts';
 import { namesAfter } from '../../../../kv/bucket/redis/listing.ts';
 import { epochText, firstConfig } from '../../../../kv/bucket/redis/texts.ts';
-import { PaxosKV, redis, Register, waitForBucket, type RedisClient } from '../../../../kv/index.ts';
+import { kv, PaxosKV, redis, waitForBucket, type RedisClient } from '../../../../kv/index.ts';
 import { clientsOf, skipWithoutRedis, startBucketNode, startServers, type Client } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
 import { repositoryRoot } from '../../../tooling/repository.ts';
@@ -54,8 +54,8 @@ test('large values are written, read, merged and listed a few at a time', { skip
 test('a key whose time has come is not listed', { skip }, async (t) => {
   const node = await startClient(t, await connectThree(t));
   await node.run(async () => {
-    await Register.set('alive', 1, { bucket, until: PaxosKV.now() + 600_000 });
-    await Register.set('dead', 1, { bucket, until: PaxosKV.now() + 50 });
+    await kv.set('alive', 1, { bucket, until: PaxosKV.now() + 600_000 });
+    await kv.set('dead', 1, { bucket, until: PaxosKV.now() + 50 });
     await until(async () => (await PaxosKV.keys({ bucket })).length < 2, 'the end', 3000);
     assert.deepEqual(await PaxosKV.keys({ bucket }), ['alive']);
   });
@@ -64,10 +64,7 @@ test('a key whose time has come is not listed', { skip }, async (t) => {
 test('deleted keys are forgotten as fast as they come', { skip }, async (t) => {
   const clients = await connectThree(t);
   const node = await startClient(t, clients);
-  const come = async (key: number): Promise<unknown> => (
-    await Register.set(key, 1, PATIENT),
-    Register.delete(key, PATIENT)
-  );
+  const come = async (key: number): Promise<unknown> => (await kv.set(key, 1, PATIENT), kv.delete(key, PATIENT));
   await node.run(() => Promise.all(Array.from({ length: 3000 }, (_, key) => come(key))));
   await until(async () => (await clients[0].hLen(hash)) < 100, 'forgetting', 15_000);
 });
@@ -101,7 +98,7 @@ test('the rights that the guide lists are enough', { skip }, async (t) => {
     await client.sendCommand(['AUTH', 'few', 'any']);
   }
   const node = await startClient(t, limited);
-  await node.run(() => Register.set('lease', 1, { bucket, until: PaxosKV.now() + 50 }));
+  await node.run(() => kv.set('lease', 1, { bucket, until: PaxosKV.now() + 50 }));
   await flushAndMerge(all[0] as Client);
   await node.run(() => until(async () => (await PaxosKV.keys({ bucket })).length === 0));
   for (const client of all) assert.deepEqual(await client.aclLog(), []);
@@ -149,13 +146,13 @@ test('a key ends at its time when one server has missed it, and another is away'
   const node = await startClient(t, all);
   away.add(2);
   const endMs = Date.now() + 300;
-  await node.run(() => Register.set('lease', 1, { ...PATIENT, until: endMs }));
+  await node.run(() => kv.set('lease', 1, { ...PATIENT, until: endMs }));
   await node.stop();
   await until(() => Date.now() > endMs);
   away.clear();
   away.add(1);
   const other = await startClient(t, all);
-  assert.equal(await other.run(() => Register.touch('lease', { ...PATIENT, until: Date.now() + 60_000 })), false);
+  assert.equal(await other.run(() => kv.touch('lease', { ...PATIENT, until: Date.now() + 60_000 })), false);
 });
 
 test('a listing goes back to a server that was away when it began', async () => {
@@ -175,8 +172,8 @@ test(
     const clients = await connectThree(t);
     const [idle, busy] = [await startClient(t, clients), await startClient(t, clients)];
     await busy.run(async () => {
-      for (let i = 0; i < 10; i++) await Register.set('gone', i, PATIENT);
-      await Register.delete('gone', PATIENT);
+      for (let i = 0; i < 10; i++) await kv.set('gone', i, PATIENT);
+      await kv.delete('gone', PATIENT);
     });
     const isForgotten = async (client: Client): Promise<boolean> => Number(await client.hGet(hash, 'floor')) > 0;
     await until(async () => (await Promise.all(clients.map(isForgotten))).every(Boolean));

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { OWN } from '../../../../kv/bucket/redis/scripts.ts';
 import { epochText } from '../../../../kv/bucket/redis/texts.ts';
-import { Bucket, PaxosKV, redis, Register, StoreError, waitForBucket, type RedisClient } from '../../../../kv/index.ts';
+import { Bucket, kv, PaxosKV, redis, StoreError, waitForBucket, type RedisClient } from '../../../../kv/index.ts';
 import { LocalNode } from '../../../../runtime/index.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
@@ -65,7 +65,7 @@ class Counter {
         return { sum: sum + 1, of: { ...of, [this.name]: next } };
       };
       try {
-        await Register.change('count', add, { bucket, noQuorum: 'retry', timeoutMs: 20_000 });
+        await kv.update('count', add, { bucket, noQuorum: 'retry', timeoutMs: 20_000 });
         this.#done = next;
       } catch (error) {
         if (!(error instanceof StoreError) || error.outcome === 'applied') throw error;
@@ -76,7 +76,7 @@ class Counter {
   }
 
   async read(): Promise<Count> {
-    return (await this.node.run(() => Register.get<Count>('count', { bucket, noQuorum: 'retry' }))) ?? NOTHING;
+    return (await this.node.run(() => kv.get<Count>('count', { bucket, noQuorum: 'retry' }))) ?? NOTHING;
   }
 }
 
@@ -199,8 +199,8 @@ test('a flushed server is filled again while many write all the time, and they g
     for (let i = 0; !isEnding; i++) {
       // no operation may wait for long, or end without a result
       const options = { bucket, timeoutMs: 8000 };
-      if (i % 3 === 2) await Register.delete(['of', lane, i % 2], options);
-      else await Register.set(['of', lane, i % 2], i, options);
+      if (i % 3 === 2) await kv.delete(['of', lane, i % 2], options);
+      else await kv.set(['of', lane, i % 2], i, options);
     }
   };
   const writing = node.run(() => Promise.all(Array.from({ length: 50 }, (_, lane) => write(lane))));

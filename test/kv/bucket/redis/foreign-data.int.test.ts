@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../../../kv/bucket/redis/client.ts';
 import { SCRIPTS } from '../../../../kv/bucket/redis/scripts.ts';
 import { epochText } from '../../../../kv/bucket/redis/texts.ts';
-import { PaxosKV, redis, Register, startQuorate, type RedisClient } from '../../../../kv/index.ts';
+import { kv, PaxosKV, redis, startQuorate, type RedisClient } from '../../../../kv/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import type { LocalNode } from '../../../../runtime/index.ts';
 import { freePort } from '../../../kit/ports.ts';
@@ -151,13 +151,13 @@ test('a change that has taken effect does not again when all servers have lost e
     },
   }));
   const [node, other] = [await startClient(t, deaf), await startClient(t, clients)];
-  const changed = node.run(() => Register.change('count', (count: number | null) => (count ?? 0) + 1, PATIENT));
+  const changed = node.run(() => kv.update('count', (count: number | null) => (count ?? 0) + 1, PATIENT));
   const refused = assert.rejects(changed, { outcome: 'unknown' });
-  await until(async () => (await other.run(() => Register.get('count', PATIENT))) === 1);
+  await until(async () => (await other.run(() => kv.get('count', PATIENT))) === 1);
   await Promise.all(clients.map((client) => client.flushAll()));
   isDeaf = false;
   await refused;
-  assert.equal(await other.run(() => Register.get('count', PATIENT)), null);
+  assert.equal(await other.run(() => kv.get('count', PATIENT)), null);
 });
 
 test('a change of configuration that a restart of all has interrupted is finished', { skip }, async (t) => {

@@ -8,9 +8,9 @@ import { SCRIPTS, sha1hex, type ScriptName } from '../../../../kv/bucket/redis/s
 import { ballotText, readBallotText, readEntryText } from '../../../../kv/bucket/redis/texts.ts';
 import {
   Bucket,
+  kv,
   PaxosKV,
   redis,
-  Register,
   startQuorate,
   type BucketOptions,
   type Quorate,
@@ -105,14 +105,14 @@ for (const [what, spoil] of [
     const it = await Spoilt.start(t);
     it.spoils = { status: (reply) => reply.with(5, spoil(String(reply[5]))) };
     await it.untilSaid(/server 1: a configuration in a Redis server has the wrong form/);
-    assert.equal(await Register.set('d', 1, PATIENT), 1);
+    assert.equal(await kv.set('d', 1, PATIENT), 1);
   });
 
 test('the bucket goes on beside one whose configuration lacks a whole member', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   it.spoils = { status: (reply) => reply.with(5, String(reply[5]).replace(/ .*/, ` ${String(reply[1])}`)) };
   await until(() => it.count > 2, 'some looks', 20_000);
-  assert.equal(await Register.set('d', 1, PATIENT), 1);
+  assert.equal(await kv.set('d', 1, PATIENT), 1);
 });
 
 test('the claim of an emptied one that was cut does not get into the others', { skip }, async (t) => {
@@ -120,7 +120,7 @@ test('the claim of an emptied one that was cut does not get into the others', { 
   it.spoils = { status: (reply) => reply.with(6, String(reply[6]).slice(0, 50)) };
   await it.client(0).del(hash);
   await it.untilSaid(/server 1: how a Redis server stands has the wrong form/);
-  assert.equal(await Register.set('d', 1, PATIENT), 1);
+  assert.equal(await kv.set('d', 1, PATIENT), 1);
   it.spoils = {};
   await it.untilAllVote();
 });
@@ -180,7 +180,7 @@ test('nonsense for how it stands costs it no seat', { skip }, async (t) => {
 test('nonsense for its clock does not get into the others', { skip }, async (t) => {
   const it = await Spoilt.start(t);
   await it.client(0).hSet(hash, 'clock', '9'.repeat(16));
-  for (let i = 0; i < 5; i++) assert.equal(await Register.set(i, i, PATIENT), i);
+  for (let i = 0; i < 5; i++) assert.equal(await kv.set(i, i, PATIENT), i);
   assert.ok(Number(await it.client(1).hGet(hash, 'clock')) < 1e6);
 });
 
@@ -194,7 +194,7 @@ for (const [what, spoil] of [
   test(`${what} to a request is no vote, and is logged`, { skip }, async (t) => {
     const it = await Spoilt.start(t);
     it.spoils = { steps: spoil };
-    assert.equal(await Register.set('d', 1, PATIENT), 1);
+    assert.equal(await kv.set('d', 1, PATIENT), 1);
     await it.untilSaid(/server 1: the answer .*of a Redis server .*has the wrong form$/);
   });
 
@@ -272,7 +272,7 @@ for (const [what, spoil] of [
   test(`a page with ${what} is no answer, for a list or a merge`, { skip }, async (t) => {
     const it = await Spoilt.start(t);
     const field = `k${canonicalKey('d')}`;
-    for (const value of [1, 2]) await Register.set('d', value, PATIENT);
+    for (const value of [1, 2]) await kv.set('d', value, PATIENT);
     // as if the second had missed it, which it cannot with a first value that is chosen in one round
     await it.client(1).hDel(hash, field);
     it.spoils = { names: spoil };

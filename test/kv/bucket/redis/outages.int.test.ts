@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Bucket, PaxosKV, redis, Register, Versions, waitForBucket } from '../../../../kv/index.ts';
+import { Bucket, kv, PaxosKV, redis, Versions, waitForBucket } from '../../../../kv/index.ts';
 import { LocalNode } from '../../../../runtime/index.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
@@ -36,7 +36,7 @@ function watchBoth(t: TestContext): (value: string) => Promise<void> {
     })().catch(() => undefined);
   }
   return async (value) => {
-    await Register.set('key', value, PATIENT);
+    await kv.set('key', value, PATIENT);
     await until(() => told[0] === value && told[1] === value, `${value} to be told`, 15_000);
   };
 }
@@ -56,10 +56,10 @@ test('watches go on when all servers have lost everything, and count their epoch
 
 test('what a client remembers of a bucket counts for nothing when that has begun anew', { skip }, (t) =>
   withBucket(t, async (_servers, clients) => {
-    const add = (): Promise<unknown> => Register.change<number>('count', (count) => (count ?? 0) + 1, PATIENT);
+    const add = (): Promise<unknown> => kv.update<number>('count', (count) => (count ?? 0) + 1, PATIENT);
     for (let i = 0; i < 5; i++) await Promise.all([add(), Versions.append('log', i, PATIENT)]);
     await Promise.all(clients.map((client) => client.flushAll()));
-    assert.equal(await Register.get('other', PATIENT), null);
+    assert.equal(await kv.get('other', PATIENT), null);
     assert.equal(await add(), 1);
     await Versions.set('log', 1, 'new', PATIENT);
     assert.deepEqual(await Versions.latest('log', PATIENT), { ver: 1, value: 'new' });
@@ -75,7 +75,7 @@ test('watches are as quick after an outage as before', { skip }, (t) =>
       for (const server of servers.slice(1)) server.freeze();
       await delay(2500); // how long it lasts
       for (const server of servers.slice(1)) server.thaw();
-      await Register.get('key', PATIENT);
+      await kv.get('key', PATIENT);
     }
     // the first may be found by the look that has waited
     for (const value of ['after', 'later']) await set(value);
@@ -97,7 +97,7 @@ test('servers that are full are named with what they say, until they have room a
 test('a write that is aborted while an expired value is erased for it is not made afterwards', { skip }, (t) =>
   withBucket(t, async (_servers, clients) => {
     const endMs = Date.now() + 200;
-    await Register.set('key', 'old', { bucket, until: endMs });
+    await kv.set('key', 'old', { bucket, until: endMs });
     await until(() => Date.now() > endMs);
     const stop = new AbortController();
     for (const client of clients) {
@@ -107,7 +107,7 @@ test('a write that is aborted while an expired value is erased for it is not mad
         return send(...args);
       });
     }
-    await assert.rejects(Register.set('key', 'new', { bucket, signal: stop.signal }), { outcome: 'not-applied' });
-    for (let i = 0; i < 20; i++) assert.equal(await Register.get('key', PATIENT), null);
+    await assert.rejects(kv.set('key', 'new', { bucket, signal: stop.signal }), { outcome: 'not-applied' });
+    for (let i = 0; i < 20; i++) assert.equal(await kv.get('key', PATIENT), null);
   }),
 );

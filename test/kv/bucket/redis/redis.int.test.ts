@@ -7,13 +7,13 @@ import { besideOf } from '../../../../kv/bucket/redis/client.ts';
 import {
   Bucket,
   CASPaxos,
+  kv,
   PaxosKV,
-  Paxtor,
   redis,
-  Register,
   startQuorate,
   Versions,
   waitForBucket,
+  withLock,
   type BucketOptions,
   type Quorate,
   type QuorateOptions,
@@ -78,8 +78,8 @@ async function useAll(t: TestContext, name?: string): Promise<void> {
     assert.deepEqual(await PaxosKV.put('first', { text: 'é\0' }, { bucket }), { ok: true, value: { text: 'é\0' } });
     assert.deepEqual(await PaxosKV.put('first', 2, { bucket }), { ok: true, value: { text: 'é\0' } });
     assert.equal((await PaxosKV.get('none', { bucket })).ok, false);
-    await Register.set('colour', 'red', { bucket });
-    assert.equal(await Register.get('colour', { bucket }), 'red');
+    await kv.set('colour', 'red', { bucket });
+    assert.equal(await kv.get('colour', { bucket }), 'red');
     assert.equal(
       await CASPaxos.changeQuery(
         'n',
@@ -104,9 +104,9 @@ test('keys are listed page by page, each once, whichever server has not heard of
     await Promise.all(many.map((key) => PaxosKV.put(key, 1, options)));
     // the second change is one that a quorum decides, and not only all of them
     for (const value of ['', 'é'.repeat(5000)])
-      await Promise.all(odd.map((key) => Register.set(['odd', key], value, options)));
-    await Register.set('gone', 1, options);
-    await Register.delete('gone', options);
+      await Promise.all(odd.map((key) => kv.set(['odd', key], value, options)));
+    await kv.set('gone', 1, options);
+    await kv.delete('gone', options);
   });
   for (const [i, client] of clients.entries()) {
     const field = `k${canonicalKey(['odd', i])}`;
@@ -128,7 +128,7 @@ test('a watch tells of changes', { skip }, async (t) => {
   await node.run(async () => {
     const watch = PaxosKV.watch('key', { bucket });
     const first = watch.next();
-    await Register.set('key', 1, { bucket });
+    await kv.set('key', 1, { bucket });
     const { value } = await first;
     assert.ok(value?.kind === 'value');
     assert.equal(value.value, 1);
@@ -139,12 +139,12 @@ test('a watch tells of changes', { skip }, async (t) => {
 test('a key that was deleted is forgotten by all servers', { skip }, async (t) => {
   const { node, clients } = await startBucket(t);
   await node.run(async () => {
-    await Register.set('gone', 1, { bucket });
-    await Register.delete('gone', { bucket });
+    await kv.set('gone', 1, { bucket });
+    await kv.delete('gone', { bucket });
   });
   const fields = (): Promise<string[][]> => Promise.all(clients.map((client) => client.hKeys(`quorate:${bucket}`)));
   await until(async () => (await fields()).flat().every((field) => !field.includes('gone')));
-  assert.equal(await node.run(() => Register.get('gone', { bucket })), null);
+  assert.equal(await node.run(() => kv.get('gone', { bucket })), null);
 });
 
 test('what nobody comes back to is swept up', { skip }, async (t) => {
@@ -176,10 +176,10 @@ test('a key ends at its time; other lifetimes are refused', { skip }, async (t) 
       assert.match('message' in refused ? refused.message : '', /only until can end a key/);
     }
     assert.equal((await PaxosKV.get('bound', { bucket })).ok, false);
-    await Register.set('owner', 'me', { bucket, until: PaxosKV.now() + 500 });
-    assert.equal(await Register.touch('owner', { bucket, until: PaxosKV.now() + 60_000 }), true);
+    await kv.set('owner', 'me', { bucket, until: PaxosKV.now() + 500 });
+    assert.equal(await kv.touch('owner', { bucket, until: PaxosKV.now() + 60_000 }), true);
     await delay(600);
-    assert.equal(await Register.get('owner', { bucket }), 'me', 'it was renewed in time');
+    assert.equal(await kv.get('owner', { bucket }), 'me', 'it was renewed in time');
   });
 });
 
@@ -189,10 +189,10 @@ test('nodes with clients of redis and of ioredis change the same registers', { s
   t.after(() => others.forEach((client) => client.disconnect()));
   const second = await startClient(t, others.toReversed());
   const add = async (): Promise<void> => {
-    for (let i = 0; i < 50; i++) await Register.change('n', (n: number | null) => (n ?? 0) + 1, { bucket });
+    for (let i = 0; i < 50; i++) await kv.update('n', (n: number | null) => (n ?? 0) + 1, { bucket });
   };
   await Promise.all([node.run(add), second.run(add)]);
-  assert.equal(await node.run(() => Register.get('n', { bucket })), 100);
+  assert.equal(await node.run(() => kv.get('n', { bucket })), 100);
 });
 
 /** A cluster of one, with these buckets beside its own. */
@@ -253,7 +253,7 @@ test('the default bucket of a cluster can be one', { skip }, async (t) => {
   await quorate.ready();
   await PaxosKV.put('key', 1);
   assert.ok((await (clients[0] as Client).hKeys('quorate:PaxosKV')).some((field) => field.includes('key')));
-  assert.deepEqual(await Paxtor.withLock('lock', async () => 'locked'), 'locked');
+  assert.deepEqual(await withLock('lock', async () => 'locked'), 'locked');
 });
 
 test('the start of a cluster says why its servers are refused', { skip }, async (t) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Paxtor, Schedule, type ScheduledRun } from '../../../../kv/index.ts';
+import { cron, withLock, type ScheduledRun } from '../../../../kv/index.ts';
 import { lockKeyOf } from '../../../../kv/coordination/cron/register.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 
@@ -18,7 +18,7 @@ test('a rolling restart in the worst moments loses no tick, and runs none twice'
   const ran = new Map(NAMES.map((name) => [name, [] as number[]]));
   const program = (): void => {
     for (const [name, ticks] of ran)
-      Schedule.start(name, '*/2 * * * * *', ({ plannedAt }) => ticks.push(plannedAt.getTime()), { overlap: 'queue' });
+      cron(name, '*/2 * * * * *', ({ plannedAt }) => ticks.push(plannedAt.getTime()), { overlap: 'queue' });
   };
   return simulate({ nodes: 3, latencyMs: [2, 10], program }, async (cluster) => {
     for (const [round, beforeMs] of [120, 90, 60, 30, 0, -30].entries()) {
@@ -36,9 +36,9 @@ test('a node that takes seconds to stop takes no tick meanwhile, so that none is
   simulate({ nodes: 3 }, async (cluster) => {
     const ticks: number[] = [];
     const node = cluster.node('n1');
-    const start = (): void => void Schedule.start('job', EVERY_MS, ({ plannedAt }) => ticks.push(plannedAt.getTime()));
+    const start = (): void => void cron('job', EVERY_MS, ({ plannedAt }) => ticks.push(plannedAt.getTime()));
     await node.run(start);
-    await node.run(() => void Paxtor.withLock('slow', () => new Promise(() => undefined)).catch(() => undefined));
+    await node.run(() => void withLock('slow', () => new Promise(() => undefined)).catch(() => undefined));
     await cluster.advance(2.5 * EVERY_MS);
     await cluster.stop(node);
     await cluster.node('n2').run(start);
@@ -49,16 +49,16 @@ test('a node that takes seconds to stop takes no tick meanwhile, so that none is
 test('a tick whose node is lost before it has begun is run by another one', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const ran: string[] = [];
-    const start = (): void => void Schedule.start('job', 60_000, ({ tick }) => ran.push(tick));
+    const start = (): void => void cron('job', 60_000, ({ tick }) => ran.push(tick));
     const other = cluster.node('n2');
     await cluster.node('n1').run(start);
     let taken: string | undefined;
     await other.run((self) =>
       // no run begins without this lock
-      Paxtor.withLock(lockKeyOf('job', 'job'), async () => {
+      withLock(lockKeyOf('job', 'job'), async () => {
         while (taken === undefined) {
           await self.receive({ timeoutMs: 1000, otherwise: null });
-          taken = (await Schedule.list())[0]?.running[0]?.tick;
+          taken = (await cron.list())[0]?.running[0]?.tick;
         }
         start();
         cluster.crash('n1');
@@ -73,7 +73,7 @@ test('an outage costs no tick, wherever in a tick it begins', () =>
     const ticks: number[] = [];
     await cluster
       .node('n1')
-      .run(() => void Schedule.start('job', '*/2 * * * * *', ({ plannedAt }) => ticks.push(plannedAt.getTime())));
+      .run(() => void cron('job', '*/2 * * * * *', ({ plannedAt }) => ticks.push(plannedAt.getTime())));
     for (let afterMs = -20; afterMs <= 200; afterMs += 10) {
       await cluster.advance(2 * EVERY_MS - (cluster.now.getTime() % EVERY_MS) + afterMs);
       cluster.cut('n1');
@@ -91,10 +91,10 @@ test('what a node begins after its connections were lost for a moment is run aga
     const job = ({ tick, attempt }: ScheduledRun): unknown => attempts.set(tick, attempt);
     const endless = (run: ScheduledRun): unknown => job(run) && new Promise(() => undefined);
     const options = { overlap: 'allow', onDeath: 'again' } as const;
-    await cluster.node('n1').run(() => void Schedule.start('job', EVERY_MS, endless, options));
+    await cluster.node('n1').run(() => void cron('job', EVERY_MS, endless, options));
     await cluster.advance(1.5 * EVERY_MS);
     const other = (run: ScheduledRun): unknown => run.attempt === 1 || job(run);
-    await cluster.node('n2').run(() => void Schedule.start('job', EVERY_MS, other, options));
+    await cluster.node('n2').run(() => void cron('job', EVERY_MS, other, options));
     await cluster.advance(EVERY_MS / 4);
     await cluster.node('n1').quorate.node.disconnect(cluster.node('n2').quorate.node.name);
     const before = attempts.size;
@@ -108,10 +108,10 @@ test('what a node begins after its connections were lost for a moment is run aga
 test('who has asked for a run, and was cut off until it is forgotten, is told that', () =>
   simulate({}, async (cluster) => {
     const n1 = cluster.node('n1');
-    await cluster.node('n2').run(() => void Schedule.start('report', 1000, () => sleep(500), { overlap: 'allow' }));
+    await cluster.node('n2').run(() => void cron('report', 1000, () => sleep(500), { overlap: 'allow' }));
     await cluster.advance(2000);
     const asked = assert.rejects(
-      n1.run(() => Schedule.run('report'), { withinMs: 120_000 }),
+      n1.run(() => cron.run('report'), { withinMs: 120_000 }),
       /no longer has this run/,
     );
     await cluster.advance(100);
@@ -124,7 +124,7 @@ test('who has asked for a run, and was cut off until it is forgotten, is told th
 test('who is overruled by the times of another instance says so, once', () =>
   simulate({}, async (cluster) => {
     for (const [i, node] of cluster.nodes.entries()) {
-      await node.run(() => void Schedule.start('job', i < 2 ? 1000 : 2000, () => undefined));
+      await node.run(() => void cron('job', i < 2 ? 1000 : 2000, () => undefined));
       await cluster.advance(5000);
     }
     const lines = cluster.story.filter((line) => line.includes('started elsewhere'));

@@ -4,10 +4,10 @@ import { test, type TestContext } from 'node:test';
 import { inspect } from 'node:util';
 import {
   Bucket,
+  cron,
+  kv,
   PaxosKV,
   redis,
-  Register,
-  Schedule,
   startQuorate,
   waitForBucket,
   type Scheduled,
@@ -34,7 +34,7 @@ test('a schedule that is kept in Redis outlives a cluster in memory, until it is
     const quorate = await startQuorate({ ...ALONE, logger: false, epmd: { port: await freePort() }, buckets });
     t.after(() => quorate.stop());
     await quorate.ready();
-    const schedule = Schedule.start('report', 200, job, { keptIn: bucket, missed: 'all', overlap: 'queue' });
+    const schedule = cron('report', 200, job, { keptIn: bucket, missed: 'all', overlap: 'queue' });
     await fn(schedule);
     await schedule.stop();
     await quorate.stop();
@@ -42,25 +42,25 @@ test('a schedule that is kept in Redis outlives a cluster in memory, until it is
   const moreTicks = (wanted = ticks.length + 3): Promise<unknown> => until(() => ticks.length >= wanted);
   await live(() => moreTicks());
   await until(() => Date.now() > (ticks.at(-1) ?? 0) + 500, 'two ticks to be missed');
-  await live(() => moreTicks().then(() => Schedule.pause('report')));
+  await live(() => moreTicks().then(() => cron.pause('report')));
   assert.deepEqual(
     ticks,
     ticks.map((_, i) => (ticks[0] ?? 0) + 200 * i),
     'none is missing, none ran twice',
   );
   await live(async (schedule) => {
-    await until(async () => (await Schedule.list())[0]?.isPaused === true, 'the pause to be known again');
+    await until(async () => (await cron.list())[0]?.isPaused === true, 'the pause to be known again');
     await schedule.stop();
-    await Schedule.remove('report');
+    await cron.remove('report');
     assert.deepEqual(await PaxosKV.keys({ bucket, strict: true }), { ok: true, value: [] });
-    assert.throws(() => Schedule.start('other', 200, job, { keptIn: 'nowhere' }), { code: 'no_bucket' });
+    assert.throws(() => cron('other', 200, job, { keptIn: 'nowhere' }), { code: 'no_bucket' });
   });
 });
 
 test('a schedule on disk runs each tick once, although all nodes lose power', () => {
   const ticks: number[] = [];
   const job = ({ plannedAt }: ScheduledRun): number => ticks.push(plannedAt.getTime());
-  const program = () => Schedule.start('report', 30_000, job, { missed: 'all', overlap: 'queue' });
+  const program = () => cron('report', 30_000, job, { missed: 'all', overlap: 'queue' });
   return simulate({ program }, async (cluster) => {
     await cluster.until(() => ticks.length === 2);
     for (const { name } of cluster.nodes) cluster.crash(name);
@@ -82,19 +82,19 @@ const jobs = { bucket, ephemeral: false } as const;
  */
 function keepOutside(t: TestContext): Map<string, unknown> {
   const values = new Map<string, unknown>();
-  const { get, change, delete: remove } = Register;
+  const { get, update, delete: remove } = kv;
   const read = (key: unknown): unknown => values.get(inspect(key)) ?? null;
-  t.mock.method(Register, 'get', async (...[key, options]: Parameters<typeof get>) => {
+  t.mock.method(kv, 'get', async (...[key, options]: Parameters<typeof get>) => {
     const value = await get(key, options);
     return options?.bucket === bucket ? read(key) : value;
   });
-  t.mock.method(Register, 'change', async (...[key, fn, options]: Parameters<typeof change>) => {
-    if (options?.bucket !== bucket) return change(key, fn, options);
+  t.mock.method(kv, 'update', async (...[key, fn, options]: Parameters<typeof update>) => {
+    if (options?.bucket !== bucket) return update(key, fn, options);
     await get(key, options);
     values.set(inspect(key), fn(read(key)));
     return read(key);
   });
-  t.mock.method(Register, 'delete', async (...[key, options]: Parameters<typeof remove>) => {
+  t.mock.method(kv, 'delete', async (...[key, options]: Parameters<typeof remove>) => {
     const wasThere = await remove(key, options);
     return options?.bucket === bucket ? values.delete(inspect(key)) : wasThere;
   });
@@ -113,7 +113,7 @@ test('no tick runs again when the cluster goes on with an older record than the 
   for (let seed = 1; seed <= times(12); seed++) {
     copies.clear();
     const ticks: string[] = [];
-    const program = () => Schedule.start('report', 5000, ({ tick }) => ticks.push(tick), { keptIn: bucket });
+    const program = () => cron('report', 5000, ({ tick }) => ticks.push(tick), { keptIn: bucket });
     await simulate({ seed, buckets: [jobs], program, storage: 'memory' }, async (cluster) => {
       await cluster.advance(7000);
       await fallBack(cluster);
@@ -126,11 +126,11 @@ test('no tick runs again when the cluster goes on with an older record than the 
 test('nor is a pause forgotten then', (t) => {
   keepOutside(t);
   let runs = 0;
-  const program = () => Schedule.start('report', 5000, () => ++runs, { keptIn: bucket });
+  const program = () => cron('report', 5000, () => ++runs, { keptIn: bucket });
   return simulate({ buckets: [jobs], program, storage: 'memory' }, async (cluster) => {
     await cluster.advance(7000);
     cluster.cut('n1');
-    await cluster.node('n2').run(() => Schedule.pause('report'));
+    await cluster.node('n2').run(() => cron.pause('report'));
     runs = 0;
     await fallBack(cluster);
     await cluster.advance(40_000);
@@ -143,40 +143,39 @@ test('also when the bucket of the copy comes back later', (t) =>
     keepOutside(t);
     const [n1, n2] = cluster.nodes;
     const startBuckets = () => Promise.all(cluster.nodes.map((node) => node.run(() => Bucket.startLink(jobs))));
-    const start = (): void => void Schedule.start('report', '@daily', () => 0, { keptIn: bucket });
+    const start = (): void => void cron('report', '@daily', () => 0, { keptIn: bucket });
     const [first] = await startBuckets();
     assert.ok(first);
     for (const node of [n1, n2]) await node.run(start);
     await cluster.advance(7000);
     cluster.cut(n1);
-    await n2.run(() => Schedule.pause('report'));
+    await n2.run(() => cron.pause('report'));
     await n1.run(() => Supervisor.stop(first));
     await fallBack(cluster);
     await cluster.advance(40_000);
     await startBuckets();
     await cluster.advance(20_000);
-    assert.equal((await n1.run(() => Schedule.list()))[0]?.isPaused, true);
+    assert.equal((await n1.run(() => cron.list()))[0]?.isPaused, true);
   }));
 
 test('nor a run that is asked for afterwards', (t) =>
   simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     keepOutside(t);
     const [n1, n2] = cluster.nodes;
-    for (const node of [n1, n2])
-      await node.run(() => void Schedule.start('report', 3_600_000, () => 0, { keptIn: bucket }));
+    for (const node of [n1, n2]) await node.run(() => void cron('report', 3_600_000, () => 0, { keptIn: bucket }));
     await cluster.advance(1000);
     cluster.cut(n1);
-    await n2.run(() => Schedule.run('report'));
+    await n2.run(() => cron.run('report'));
     await fallBack(cluster);
     await cluster.advance(20_000);
-    assert.equal((await n1.run(() => Schedule.run('report'))).outcome, 'done');
+    assert.equal((await n1.run(() => cron.run('report'))).outcome, 'done');
   }));
 
 test('nor does a run that has ended hold up the next ones then', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     let [runs, finish] = [0, (): void => undefined];
     const job = (): unknown => ++runs === 1 && new Promise<void>((resolve) => (finish = resolve));
-    await cluster.node('n4').run(() => void Schedule.start('report', 5000, job));
+    await cluster.node('n4').run(() => void cron('report', 5000, job));
     await cluster.until(() => runs === 1);
     await cluster.advance(100);
     cluster.cut('n1');
@@ -196,7 +195,7 @@ test('an instance that cannot write the copy runs nothing, and holds up neither 
         node.run(async (self) => {
           const pid = await Bucket.startLink(jobs, { self });
           await waitForBucket(bucket);
-          return { pid, schedule: Schedule.start('report', 10_000, () => ran.push(node.name), { keptIn: bucket }) };
+          return { pid, schedule: cron('report', 10_000, () => ran.push(node.name), { keptIn: bucket }) };
         }),
       ),
     );
@@ -218,13 +217,13 @@ test('a copy goes when a newer version keeps none, and by its name when the clus
       await cluster.advance(1000);
       return kept.size;
     };
-    await n1.run(() => ['one', 'other'].map((name) => Schedule.start(name, '@daily', () => 0, { keptIn: bucket })));
+    await n1.run(() => ['one', 'other'].map((name) => cron(name, '@daily', () => 0, { keptIn: bucket })));
     assert.equal(await copies(), 2);
-    await n2.run(() => Schedule.start('one', '@daily', () => 0));
+    await n2.run(() => cron('one', '@daily', () => 0));
     assert.equal(await copies(), 1);
     for (const { name } of cluster.nodes) cluster.crash(name);
     await Promise.all(cluster.nodes.map(({ name }) => cluster.restart(name)));
-    assert.equal(await n1.run(() => Schedule.remove('other', { keptIn: bucket })), true);
+    assert.equal(await n1.run(() => cron.remove('other', { keptIn: bucket })), true);
     assert.equal(await copies(), 0);
   }));
 
@@ -232,10 +231,10 @@ test('one that waits for its bucket holds up no other, and who asks for its run 
   simulate({}, ({ nodes: [n1] }) =>
     n1.run(async (self) => {
       await Bucket.startLink(jobs, { self }); // on one of three: there is no quorum
-      Schedule.start('waiting', '@daily', () => 0, { keptIn: bucket });
-      Schedule.start('plain', '@daily', () => 0);
-      assert.equal((await Schedule.run('plain')).outcome, 'done');
-      await assert.rejects(Schedule.run('waiting', { signal: AbortSignal.timeout(500) }), { code: 'aborted' });
+      cron('waiting', '@daily', () => 0, { keptIn: bucket });
+      cron('plain', '@daily', () => 0);
+      assert.equal((await cron.run('plain')).outcome, 'done');
+      await assert.rejects(cron.run('waiting', { signal: AbortSignal.timeout(500) }), { code: 'aborted' });
     }),
   ));
 
@@ -243,13 +242,13 @@ test('a run that loses its lock while it waits for the copy does not begin', (t)
   simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const states: string[] = [];
-    await n1.run(() => Schedule.start('report', 60_000, ({ lock }) => states.push(lock.state), { keptIn: bucket }));
+    await n1.run(() => cron('report', 60_000, ({ lock }) => states.push(lock.state), { keptIn: bucket }));
     await cluster.until(() => states.length === 1);
     await cluster.advance(1000);
-    const { change } = Register;
+    const { update } = kv;
     let goOn: (() => void) | undefined;
-    t.mock.method(Register, 'change', async (...args: Parameters<typeof change>) => {
-      const value = await change(...args);
+    t.mock.method(kv, 'update', async (...args: Parameters<typeof update>) => {
+      const value = await update(...args);
       if (args[2]?.bucket === bucket && goOn === undefined) await new Promise<void>((resolve) => (goOn = resolve));
       return value;
     });
@@ -270,7 +269,7 @@ test('a run that comes back with the copy is taken for dead, although its end wa
       const options = { keptIn: bucket, onDeath: 'again' } as const;
       const begun: number[] = [];
       const job = ({ attempt }: ScheduledRun): unknown => begun.push(attempt) > 1 || new Promise(() => undefined);
-      const start = (): void => void Schedule.start('report', 2000, job, options);
+      const start = (): void => void cron('report', 2000, job, options);
       await cluster.node('n4').run(start);
       await cluster.until(() => begun.length === 1);
       await cluster.node('n5').run(start);
@@ -287,12 +286,12 @@ test('a tick that waits for the copy is not lost with its node', (t) =>
   simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     let runs = 0;
-    const start = (): void => void Schedule.start('report', 60_000, () => runs++, { keptIn: bucket });
+    const start = (): void => void cron('report', 60_000, () => runs++, { keptIn: bucket });
     await n1.run(start);
     await cluster.advance(1000);
-    const { change } = Register;
-    const away = t.mock.method(Register, 'change', (...args: Parameters<typeof change>) =>
-      args[2]?.bucket === bucket ? new Promise(() => undefined) : change(...args),
+    const { update } = kv;
+    const away = t.mock.method(kv, 'update', (...args: Parameters<typeof update>) =>
+      args[2]?.bucket === bucket ? new Promise(() => undefined) : update(...args),
     );
     await cluster.advance(60_000);
     cluster.crash(n1);
@@ -305,9 +304,9 @@ test('a tick that waits for the copy is not lost with its node', (t) =>
 test('one that is removed while it runs gets a new copy', () =>
   simulate({ buckets: [jobs], storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
-    await n1.run(() => Schedule.start('report', '@daily', () => 0, { keptIn: bucket }));
+    await n1.run(() => cron('report', '@daily', () => 0, { keptIn: bucket }));
     await cluster.advance(1000);
-    await n1.run(() => Schedule.remove('report'));
+    await n1.run(() => cron.remove('report'));
     await cluster.advance(10_000);
     assert.equal((await n1.run(() => PaxosKV.keys({ bucket }))).length, 1);
   }));
@@ -316,7 +315,7 @@ test('the log names the first tick that was missed, however many there were', ()
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     let lastMs = 0;
-    const start = (): Scheduled => Schedule.start('report', 1000, ({ plannedAt }) => (lastMs = plannedAt.getTime()));
+    const start = (): Scheduled => cron('report', 1000, ({ plannedAt }) => (lastMs = plannedAt.getTime()));
     const schedule = await n1.run(start);
     await cluster.until(() => lastMs > 0);
     await n1.run(() => schedule.stop());

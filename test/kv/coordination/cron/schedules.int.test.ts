@@ -1,14 +1,7 @@
 /** Schedules in a cluster: each tick once, whoever comes and goes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  once,
-  Schedule,
-  type Job,
-  type Quorate,
-  type ScheduledRun,
-  type ScheduleOptions,
-} from '../../../../kv/index.ts';
+import { cron, once, type Job, type Quorate, type ScheduledRun, type ScheduleOptions } from '../../../../kv/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram } from '../../../kit/programs.ts';
@@ -30,7 +23,7 @@ async function startOn(
   const runs: Ran[] = [];
   for (const { node } of nodes) {
     const start = (): void => {
-      Schedule.start('job', when, (run) => (runs.push({ ...run, node: node.name }), job(run)), options);
+      cron('job', when, (run) => (runs.push({ ...run, node: node.name }), job(run)), options);
     };
     await node.run(start);
   }
@@ -52,7 +45,7 @@ test('each tick runs once, on whichever node comes first', async () => {
     }
     const planned = runs.map(({ plannedAt }) => plannedAt.getTime());
     assert.deepEqual(new Set(planned.map((ms) => (ms - (planned[0] as number)) % EVERY_MS)), new Set([0]));
-    const [status] = await on(nodes[0] as Quorate, Schedule.list);
+    const [status] = await on(nodes[0] as Quorate, cron.list);
     assert.equal(status?.name, 'job');
     assert.ok(status.past.every(({ outcome }) => outcome === 'done'));
   });
@@ -63,7 +56,7 @@ async function crashUnderJob(cluster: InsideCluster, options: ScheduleOptions): 
   const isFirst = ({ attempt }: ScheduledRun): boolean => attempt === 1;
   const runs = await startOn(nodes, options, (run) => (isFirst(run) ? new Promise(() => undefined) : 'done'), 60_000);
   // it may be this node that dies
-  on(nodes[0] as Quorate, () => Schedule.run('job')).catch(() => undefined);
+  on(nodes[0] as Quorate, () => cron.run('job')).catch(() => undefined);
   await eventually(() => runs.length === 1);
   const runner = nodes.find(({ node }) => node.name === runs[0]?.node) as Quorate;
   await cluster.crash(runner);
@@ -73,7 +66,7 @@ async function crashUnderJob(cluster: InsideCluster, options: ScheduleOptions): 
 test('a run whose node died is reported, and not begun again', async () => {
   await withInside(async (cluster) => {
     const [runs, other] = await crashUnderJob(cluster, {});
-    const past = async (): Promise<unknown> => (await on(other, Schedule.list))[0]?.past.map(({ outcome }) => outcome);
+    const past = async (): Promise<unknown> => (await on(other, cron.list))[0]?.past.map(({ outcome }) => outcome);
     await eventually(async () => String(await past()) === 'died');
     assert.equal(runs.length, 1);
     await eventually(() =>
@@ -110,7 +103,7 @@ test('a node that stops tells its job, and waits for it; the others go on', asyn
     assert.deepEqual(ended, [runs[0]?.tick]);
     await eventually(() => runs.length > 5);
     const other = nodes.find((one) => one !== runner) as Quorate;
-    const [status] = await on(other, Schedule.list);
+    const [status] = await on(other, cron.list);
     assert.ok(
       status?.past.every(({ outcome }) => outcome === 'done'),
       JSON.stringify(status),
@@ -130,7 +123,7 @@ test('with overlap: replace the run before is told to end, and the next one begi
       signal.throwIfAborted();
     });
     await eventually(() => runs.length >= 5);
-    const [status] = await on(nodes[0] as Quorate, Schedule.list);
+    const [status] = await on(nodes[0] as Quorate, cron.list);
     assert.ok(status?.past.every(({ outcome }) => outcome === 'replaced' || outcome === 'skipped'));
   });
 });
@@ -139,26 +132,26 @@ test('the plan that came last holds on all nodes; paused, it waits; a job that t
   await withInside(async (cluster) => {
     const [first, second, third] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const runs = await startOn([first], {}, undefined, '0 0 1 1 *');
-    await eventually(async () => (await on(first, Schedule.list)).length === 1);
+    await eventually(async () => (await on(first, cron.list)).length === 1);
     const others = await startOn([second, third], {}, () => {
       throw new Error('no database');
     });
     await eventually(() => runs.length > 0 && others.length > 0);
-    await on(third, () => Schedule.pause('job'));
+    await on(third, () => cron.pause('job'));
     const status = async (): Promise<unknown> => {
-      const [one] = await on(third, Schedule.list);
+      const [one] = await on(third, cron.list);
       return [one?.when, one?.isPaused, one?.next, one?.running.length];
     };
     await eventually(async () => JSON.stringify(await status()) === JSON.stringify([EVERY_MS, true, null, 0]));
-    const [{ past } = { past: [] }] = await on(third, Schedule.list);
+    const [{ past } = { past: [] }] = await on(third, cron.list);
     assert.deepEqual(new Set(past.map(({ error }) => error)), new Set([null, 'no database']));
     const count = runs.length + others.length;
-    await on(second, () => Schedule.run('job'));
+    await on(second, () => cron.run('job'));
     await eventually(() => runs.length + others.length === count + 1);
-    await on(second, () => Schedule.resume('job'));
+    await on(second, () => cron.resume('job'));
     await eventually(() => runs.length + others.length > count + 3);
     await assert.rejects(
-      on(second, () => Schedule.pause('jobs')),
+      on(second, () => cron.pause('jobs')),
       { code: 'invalid_value', message: /no schedule jobs/ },
     );
   });
@@ -190,7 +183,7 @@ test('whatever a job throws, its run has ended, and others can be begun', async 
     );
     const errors: (string | null)[] = [];
     for (const _ of thrown) {
-      const { outcome, error } = await on(quorate, () => Schedule.run('job'));
+      const { outcome, error } = await on(quorate, () => cron.run('job'));
       assert.equal(outcome, 'failed');
       errors.push(error);
     }
@@ -214,7 +207,7 @@ test('a job that hangs is told to end, has failed, and holds up nobody; a second
       );
     const first = await startOn([quorate], { timeoutMs: 50 }, hangs);
     await eventually(() => told.length >= 2);
-    const [status] = await on(quorate, Schedule.list);
+    const [status] = await on(quorate, cron.list);
     assert.deepEqual([status?.past[0]?.outcome, status?.past[0]?.error], ['failed', 'the job took longer than 50 ms']);
     const second = await startOn([quorate]);
     await eventually(() => second.length >= 3);
@@ -231,7 +224,7 @@ test('a schedule that is gone from the store is made anew by who runs it', async
     const runs = await startOn([quorate]);
     for (const count of [1, 4]) {
       await eventually(() => runs.length > count);
-      assert.equal(await on(quorate, () => Schedule.remove('job')), true);
+      assert.equal(await on(quorate, () => cron.remove('job')), true);
     }
     await eventually(() => runs.length > 7);
   });
@@ -241,20 +234,20 @@ test('who waits for a run of a schedule that is removed is told', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const runs = await startOn([quorate], {}, () => new Promise(() => undefined), 60_000);
-    const run = on(quorate, () => Schedule.run('job'));
+    const run = on(quorate, () => cron.run('job'));
     const refused = assert.rejects(run, { code: 'unknown', message: /schedule job was removed/ });
     await eventually(() => runs.length === 1);
-    await on(quorate, () => Schedule.remove('job'));
+    await on(quorate, () => cron.remove('job'));
     await refused;
   });
 });
 
 const STOPS_UNDER_JOB = `
-import { Schedule, startQuorate } from '${new URL('../../../../kv/index.js', import.meta.url).href}';
+import { cron, startQuorate } from '${new URL('../../../../kv/index.js', import.meta.url).href}';
 const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'schedules', clusterSize: 1, threads: 0, dataDir: null, bootstrap: 'new' });
 await quorate.ready();
 const untilTold = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
-await new Promise((begun) => Schedule.start('job', 100, (run) => (begun(), untilTold(run))));
+await new Promise((begun) => cron('job', 100, (run) => (begun(), untilTold(run))));
 await quorate.stop();
 const stoppedAt = performance.now();
 process.on('exit', () => console.log('lasted', performance.now() - stoppedAt));
@@ -274,11 +267,7 @@ test('an instance that is stopped ends its run first, and begins no more', async
     let free: () => void = () => undefined;
     const runs: string[] = [];
     const scheduled = await quorate.node.run(() =>
-      Schedule.start(
-        'job',
-        EVERY_MS,
-        ({ tick }) => (runs.push(tick), new Promise<void>((resolve) => (free = resolve))),
-      ),
+      cron('job', EVERY_MS, ({ tick }) => (runs.push(tick), new Promise<void>((resolve) => (free = resolve)))),
     );
     await eventually(() => runs.length === 1);
     let isStopped = false;
@@ -295,15 +284,15 @@ test('a job that waits for the end of its own schedule, or for its next run, doe
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const refused: unknown[] = [];
-    const again: Job = () => Schedule.run('job').catch((error: unknown) => refused.push(error));
+    const again: Job = () => cron.run('job').catch((error: unknown) => refused.push(error));
     const runs = await startOn([quorate], {}, (run) => runs.length === 1 && again(run), 1e9);
-    await on(quorate, () => Schedule.run('job'));
+    await on(quorate, () => cron.run('job'));
     await eventually(() => runs.length === 2);
     assert.match(String(refused[0]), /job runs again when this run, which asked for it, has ended/);
 
     let [begun, isStopped] = [0, false];
     const scheduled = await quorate.node.run(() =>
-      Schedule.start('stops', EVERY_MS, async () => {
+      cron('stops', EVERY_MS, async () => {
         begun += 1;
         await scheduled.stop();
         isStopped = true;
@@ -311,7 +300,7 @@ test('a job that waits for the end of its own schedule, or for its next run, doe
     );
     await eventually(() => isStopped);
     await scheduled.stop();
-    const [, status] = await on(quorate, Schedule.list);
+    const [, status] = await on(quorate, cron.list);
     assert.deepEqual([begun, status?.past.at(-1)?.outcome, status?.running], [1, 'done', []]);
   });
 });
@@ -323,7 +312,7 @@ test('what is due is run within seconds when the clock was set, or the machine a
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1, env }, 1)) as [Quorate];
     const hourMs = 3_600_000;
     const runs = await startOn([quorate], {}, undefined, hourMs);
-    await eventually(async () => (await on(quorate, Schedule.list)).length === 1);
+    await eventually(async () => (await on(quorate, cron.list)).length === 1);
     for (const count of [1, 2]) {
       aheadMs += hourMs;
       const setAtMs = realEnv.now();
@@ -339,7 +328,7 @@ test('what is due is run within seconds when the clock was set, or the machine a
       lines.some((line) => /next 1?\d\d minutes were given out: a clock is or was wrong/.test(line)),
     );
     // what that line advises
-    await on(quorate, () => Schedule.remove('job'));
+    await on(quorate, () => cron.remove('job'));
     const anew = await startOn([quorate], {}, undefined, 500);
     await eventually(() => anew.length > 0);
   });
@@ -366,7 +355,7 @@ test('what cannot be is refused with what would be right', async () => {
   await withInside(async (cluster) => {
     const [{ node }] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const start = (...args: unknown[]): Promise<unknown> =>
-      node.run(() => (Schedule.start as (...given: unknown[]) => unknown)(...args));
+      node.run(() => (cron as (...given: unknown[]) => unknown)(...args));
     const job = (): void => undefined;
     const refusals: [unknown[], RegExp][] = [
       [['job', '0 25 * * *', job], /'0 25 \* \* \*' is no expression of cron/],

@@ -1,7 +1,7 @@
 /** A lock holder outlives the members, and with them all that was known of its lock (PROTOCOL.md, 10.11). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, Leader, Paxtor, Register, type Hold, type Quorate } from '../../../../kv/index.ts';
+import { Cluster, kv, leader, Paxtor, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
 import { simulate, type TestNode } from '../../../../kv/testing/index.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
@@ -37,7 +37,7 @@ test('a holder with longer times than the members have stops when it hears that 
       await until(() => hold.state === 'lost');
     };
     await assert.rejects(
-      client.node.run(() => Paxtor.withLock('job', work)),
+      client.node.run(() => withLock('job', work)),
       { code: 'lock_lost' },
     );
   }));
@@ -67,11 +67,11 @@ test('an observer of an election sees the leaders after the members have restart
     const seen: unknown[] = [];
     await client.run((self) =>
       self.spawn(async () => {
-        for await (const { value } of Leader.observe('job')) seen.push(value);
+        for await (const { value } of leader.observe('job')) seen.push(value);
       }),
     );
     for (const value of ['anna', 'bert']) {
-      await member.run(() => Leader.campaign('job', value));
+      await member.run(() => leader.campaign('job', value));
       await cluster.until(() => seen.includes(value));
       cluster.crash(member);
       await cluster.restart(member);
@@ -82,35 +82,35 @@ test('an observer of an election sees the leaders after the members have restart
 test('the successor of the only member does not restart empty while that member is partitioned', () =>
   simulate({ nodes: 2, clusterSize: 1, latencyMs: [20, 20], storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
-    await n1.run(() => Register.set('key', 'kept'));
+    await n1.run(() => kv.set('key', 'kept'));
     await n1.run(() => void Cluster.replaceMember('n1@127.0.0.1', 'n2@127.0.0.1').catch(() => undefined));
     await cluster.until(() => n2.quorate.status?.members[0] === 'n2@127.0.0.1');
     cluster.cut(n1);
     await cluster.advance(30_000);
     assert.deepEqual(reasonCodes(n2.quorate), ['state_unavailable']);
     cluster.heal();
-    assert.equal(await n2.run(() => Register.get('key', { noQuorum: 'retry' })), 'kept');
+    assert.equal(await n2.run(() => kv.get('key', { noQuorum: 'retry' })), 'kept');
   }));
 
 test('a released lock is not held again after a force reset to an outdated member', () =>
   simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
     const client = cluster.node('n4');
     let release = (): void => undefined;
-    const held = client.run(() => Paxtor.withLock('job', () => new Promise<void>((resolve) => (release = resolve))));
+    const held = client.run(() => withLock('job', () => new Promise<void>((resolve) => (release = resolve))));
     await cluster.advance(1000);
     cluster.cut('n3');
     await cluster.advance(8000);
     release();
     await held;
     await revertTo(cluster, 'n3');
-    assert.equal(await client.run(() => Paxtor.withLock('job', () => 'again')), 'again');
+    assert.equal(await client.run(() => withLock('job', () => 'again')), 'again');
   }));
 
 test('a grant after a force reset has a higher token, even if it was first made before the reset', async () => {
   for (const askedMs of [2, 4, 6])
     await simulate({ latencyMs: [2, 2], storage: 'memory' }, async (cluster) => {
       const tokenOn = (name: string): Promise<string> =>
-        cluster.node(name).run(() => Paxtor.withLock('job', ({ token }) => token), { withinMs: 60_000 });
+        cluster.node(name).run(() => withLock('job', ({ token }) => token), { withinMs: 60_000 });
       await tokenOn('n2');
       await cluster.advance(50);
       const late = tokenOn('n1');

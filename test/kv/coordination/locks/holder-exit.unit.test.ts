@@ -1,7 +1,7 @@
 /** A process that is ended runs no `finally`: what it has begun under a lock learns it by the signal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Leader, Paxtor, Schedule, type Hold } from '../../../../kv/index.ts';
+import { cron, leader, Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
 import { currentSelf, Exit, isDown } from '../../../../runtime/index.ts';
 import { Agent, Task } from '../../../../supervisors/index.ts';
 import { eventually } from '../../kit/cluster-inside.ts';
@@ -12,7 +12,7 @@ const { on } = new ThreeNodes();
 const awaitFailingTask = (): Promise<unknown> => Task.await(Task.async(() => Promise.reject(new Error('of the task'))));
 
 const WAYS: Readonly<Record<string, () => Promise<Hold>>> = {
-  'a leader': async () => (await Leader.campaign('leader', null)).hold,
+  'a leader': async () => (await leader.campaign('leader', null)).hold,
   'a lock': () => Paxtor.lock('lock'),
 };
 
@@ -55,8 +55,8 @@ for (const [how, end, words] of ENDS) {
   test(`a job that ${how} has failed, and is not run again as that of a lost node`, () =>
     on(1, async () => {
       let runs = 0;
-      Schedule.start(how, 1e9, () => ++runs === 1 && end(), { onDeath: 'again' });
-      const { outcome, error } = await Schedule.run(how);
+      cron(how, 1e9, () => ++runs === 1 && end(), { onDeath: 'again' });
+      const { outcome, error } = await cron.run(how);
       assert.deepEqual([outcome, runs], ['failed', 1]);
       assert.match(error ?? '', words);
     }));
@@ -65,11 +65,11 @@ for (const [how, end, words] of ENDS) {
 test('when one of several locks is lost, the signals of all abort', async () => {
   const signals: AbortSignal[] = [];
   const work = on(1, () =>
-    Paxtor.withLocks(['a', 'b', 'c'], (holds) => new Promise(() => signals.push(...holds.map(({ signal }) => signal)))),
+    withLocks(['a', 'b', 'c'], (holds) => new Promise(() => signals.push(...holds.map(({ signal }) => signal)))),
   );
   const rejected = assert.rejects(work, { code: 'lock_lost' });
   await eventually(() => signals.length === 3);
-  await on(2, () => Paxtor.withLock('a', { steal: true }, () => Paxtor.withLock('c', () => null)));
+  await on(2, () => withLock('a', { steal: true }, () => withLock('c', () => null)));
   assert.ok(signals.every(({ aborted }) => aborted));
   await rejected;
 });

@@ -1,7 +1,7 @@
 /** What a caller does while the answer to his wish, or the news of a loss, is on its way to him. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Leader, once, PaxosKV, Paxtor, Register } from '../../../../kv/index.ts';
+import { kv, leader, once, PaxosKV, Paxtor, withLock, withLocks } from '../../../../kv/index.ts';
 import { isHoldTerm, LOCK_SERVER } from '../../../../kv/locks/messages.ts';
 import { presentScheduler } from '../../../../kv/server/scheduler.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
@@ -11,7 +11,7 @@ import { Exit } from '../../../../runtime/term/exit-reason.ts';
 
 const never = (): Promise<never> => new Promise(() => undefined);
 const pass = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-const steal = (key: string): void => void Paxtor.withLock(key, { steal: true }, () => undefined).catch(() => undefined);
+const steal = (key: string): void => void withLock(key, { steal: true }, () => undefined).catch(() => undefined);
 
 /** What the lock server tells stays under way until it tells of a loss, and `meanwhile` has run. */
 function delayUntilLoss(meanwhile: () => void): void {
@@ -60,7 +60,7 @@ test('a release that crosses the loss does not wait for a quorum', () =>
     let isReleased = false;
     await n1.run(
       () =>
-        void Paxtor.withLock('a', (hold) => {
+        void withLock('a', (hold) => {
           delayUntilLoss(() => void hold.release().then(() => (isReleased = true)));
           return never();
         }),
@@ -76,10 +76,10 @@ test('a steal that is given up may have robbed the holder, and says so', () =>
     n1.run(async () => {
       const waiting = new AbortController();
       const options = { steal: true, signal: waiting.signal };
-      const asked = Paxtor.withLock('a', options, never);
+      const asked = withLock('a', options, never);
       waiting.abort();
       await assert.rejects(asked, { code: 'aborted', outcome: 'unknown' });
-      await assert.rejects(Paxtor.withLock('a', options, never), { code: 'aborted', outcome: 'not-applied' });
+      await assert.rejects(withLock('a', options, never), { code: 'aborted', outcome: 'not-applied' });
     }),
   ));
 
@@ -87,15 +87,15 @@ test('keys and names count as they were at the call', () =>
   simulate({ seed: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const key = ['a', 'b'];
-      await Register.set(key, 'first');
-      const locked = Paxtor.withLocks(key, (holds) => holds.map((hold) => hold.key));
-      const [watch, observed] = [PaxosKV.watch(key), Leader.observe(key)];
-      const calls = [Leader.campaign(key, 'first'), once(key, () => 'first')];
+      await kv.set(key, 'first');
+      const locked = withLocks(key, (holds) => holds.map((hold) => hold.key));
+      const [watch, observed] = [PaxosKV.watch(key), leader.observe(key)];
+      const calls = [leader.campaign(key, 'first'), once(key, () => 'first')];
       key.fill('other');
       assert.deepEqual(await locked, ['a', 'b']);
       await Promise.all(calls);
       assert.equal(await once(['a', 'b'], () => 'second'), 'first');
-      for (const events of [watch, observed, Leader.observe(['a', 'b'])]) {
+      for (const events of [watch, observed, leader.observe(['a', 'b'])]) {
         assert.equal(((await events.next()).value as { value?: unknown }).value, 'first');
         await events.return?.();
       }
@@ -112,7 +112,7 @@ test('a lock that reaches withLocks after another one was lost is given back', (
       setFollower({ follow, carry: () => undefined });
       t.after(() => setFollower(null));
       setTimeout(() => steal('a'), 500);
-      await assert.rejects(Paxtor.withLocks(['a', 'b'], never), { code: 'lock_lost' });
+      await assert.rejects(withLocks(['a', 'b'], never), { code: 'lock_lost' });
       await pass(2000);
       assert.deepEqual(await Paxtor.query(), []);
     }),

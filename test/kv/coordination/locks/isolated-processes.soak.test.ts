@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Paxtor, startQuorate, type Hold, type Quorate } from '../../../../kv/index.ts';
+import { Paxtor, startQuorate, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
 import { lockKeyOf } from '../../../../kv/coordination/singletons/messages.ts';
 import { Exit, isDown, type LocalNode, type Pid, type Self } from '../../../../runtime/index.ts';
 import { Threads } from '../../../../runtime/node/threads.ts';
@@ -14,6 +14,7 @@ import { holdFor } from '../../../fixtures/racing.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
 import { waitsForEver } from '../../kit/busy-holder.ts';
+import { paxosKvOf } from '../../kit/bound.ts';
 
 const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
 const module = new URL('../../kit/busy-holder.js', import.meta.url).href;
@@ -37,7 +38,7 @@ test('an isolated holder in an endless loop is ended with its thread when its lo
       const pid = await self.spawn(module, 'holdAndLoop', ['job', self.pid], { isolated: true });
       const token = (await self.receive()) as string;
       const ref = self.monitor(pid);
-      await Paxtor.withLock('job', { steal: true }, async (next) => {
+      await withLock('job', { steal: true }, async (next) => {
         assert.ok(next.token > token);
         await self.receive(isDown(ref), { timeoutMs: 20_000 });
       });
@@ -59,7 +60,7 @@ test('so is one in withLock', (t) =>
   withNode(({ node }, log) =>
     node.run(async (self) => {
       const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
-      await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+      await withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
       await until(() => log.some((line) => line.includes('an isolated process is killed: its lock is lost')));
     }),
   ));
@@ -91,7 +92,7 @@ test('a node that stops lets the next one in when its isolated holder is gone, n
   t.after(() => client.stop());
   await client.ready();
   const { size } = await client.node.run((self) => startWork(t, self, 'lock'));
-  const entered = member.node.run(() => Paxtor.withLock('job', size));
+  const entered = member.node.run(() => withLock('job', size));
   await client.stop();
   assert.equal(await entered, size());
 });
@@ -107,14 +108,14 @@ test('a singleton on another thread than its runner is killed when that dies, as
   ));
 
 test('the thread of an isolated process that used the store and its locks ends with it', () =>
-  withNode(async ({ node, kv }) => {
+  withNode(async ({ node }) => {
     const threads = async (): Promise<number> => (await node.stats()).length;
     const before = await threads();
     await node.run(async (self) => {
       const pid = await self.spawn(module, 'useAndEnd', ['job'], { isolated: true });
       await self.receive(isDown(self.monitor(pid)));
     });
-    assert.equal((await kv.get('job')).ok, true);
+    assert.equal((await paxosKvOf({ node }).get('job')).ok, true);
     await until(async () => (await threads()) === before);
   }));
 
@@ -165,7 +166,7 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
   await client.node.run((self) => holdFor(self, 2000));
   await until(() => hold.state !== 'doubtful');
   assert.equal(hold.state, 'held');
-  const next = member.node.run(() => Paxtor.withLock('job', () => hold.state));
+  const next = member.node.run(() => withLock('job', () => hold.state));
   await client.node.spawn(RACING, 'holdFor', [3500], { thread: client.node.systemThread });
   assert.equal(await next, 'lost');
 });
@@ -176,16 +177,16 @@ test('a singleton ends with its lock while the thread of its runner is busy', ()
       node.run(async (self) => {
         await self.spawn(module, 'useDeafAndLoop', [self.pid], { thread: 2 });
         const isGone = isDown(self.monitor((await self.receive()) as Pid));
-        await Paxtor.withLock(lockKeyOf('deaf'), { steal: true }, () =>
-          self.receive(isGone, { timeoutMs: 20_000 }),
-        ).finally(() => node.killThread(2));
+        await withLock(lockKeyOf('deaf'), { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 })).finally(
+          () => node.killThread(2),
+        );
       }),
     { threads: 2 },
   ));
 
 const ENDS: Record<string, (node: LocalNode, self: Self, top: Pid) => unknown> = {
   'it is killed': (_node, self, top) => self.exit(top, Exit.kill),
-  'its lock is lost': () => Paxtor.withLock(lockKeyOf('tree'), { steal: true }, () => null),
+  'its lock is lost': () => withLock(lockKeyOf('tree'), { steal: true }, () => null),
   'its runner dies with its thread': (node) => node.killThread(2),
   'the lock server dies beside a busy runner': async (node) => {
     await node.spawn(RACING, 'holdFor', [Infinity], { thread: 2 });
@@ -215,7 +216,7 @@ test('a singleton without children that has ended frees its lock, however busy i
       node.run(async (self) => {
         const start = (own: Self): Promise<Pid> => own.spawn(module, 'endAndLoop', [], { thread: 2, link: true });
         self.send(await Paxtor.whereis(Paxtor.name('brief', start)), 'end');
-        await Paxtor.withLock(lockKeyOf('brief'), { timeoutMs: 20_000 }, () => null).finally(() => node.killThread(2));
+        await withLock(lockKeyOf('brief'), { timeoutMs: 20_000 }, () => null).finally(() => node.killThread(2));
       }),
     { threads: 2 },
   ));
@@ -226,7 +227,7 @@ test('with quick times a busy holder has less grace than is left until the next 
       node.run(async (self) => {
         const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
         const { mock } = t.mock.method(Threads.prototype, 'enforceKill');
-        await Paxtor.withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
+        await withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
         assert.ok(mock.calls.some(({ arguments: [, withinMs = Infinity] }) => withinMs < 10));
       }),
     { locks: 'quick' },

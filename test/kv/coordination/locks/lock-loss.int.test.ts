@@ -1,7 +1,7 @@
 /** The moments between the loss of a lock and its next holder. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type Hold } from '../../../../kv/index.ts';
+import { Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
 import { LOCK_TIMES, QUICK_LOCK_TIMES } from '../../../../kv/locks/times.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
@@ -16,9 +16,9 @@ test('who loses a lock while its ticket is renewed has all his time to stop', as
     await simulate({ seed: 1, latencyMs: [20, 20], locks }, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       let [lostMs, nextMs] = [0, 0];
-      await n1.run(() => void Paxtor.withLock('a', never).catch(() => (lostMs = Date.now())));
+      await n1.run(() => void withLock('a', never).catch(() => (lostMs = Date.now())));
       await cluster.advance(1000);
-      await n2.run(() => void Paxtor.withLock('a', () => (nextMs = Date.now())).catch(() => undefined));
+      await n2.run(() => void withLock('a', () => (nextMs = Date.now())).catch(() => undefined));
       await cluster.advance(1000);
       // n3 gives its ticket up; the renewal hangs in the second cut, and ends just after the loss
       cluster.cut(n1, 'n3');
@@ -38,7 +38,7 @@ test('work that holds up its thread through the loss, and then returns, is told'
     const [first] = await cluster.startSettled(1, 2, 3);
     assert.ok(first);
     await assert.rejects(
-      first.node.run(() => Paxtor.withLock('a', block)),
+      first.node.run(() => withLock('a', block)),
       { code: 'lock_lost' },
     );
   }));
@@ -50,7 +50,7 @@ test('work does not begin when other work has held up the thread between its gra
     const work = (hold: Hold): void => {
       if (leftMs.push(hold.remainingMs()) === 1) block();
     };
-    await first?.node.run(() => Promise.allSettled([1, 2, 3, 4, 5, 6].map((key) => Paxtor.withLock(key, work))));
+    await first?.node.run(() => Promise.allSettled([1, 2, 3, 4, 5, 6].map((key) => withLock(key, work))));
     assert.ok(leftMs.length > 0 && !leftMs.includes(0), leftMs.join());
   }));
 
@@ -58,10 +58,10 @@ test('when one of several is stolen, the work has its time to stop under the oth
   simulate({ seed: 1, locks }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     let lostMs = Infinity;
-    await n1.run(() => void Paxtor.withLocks(['a', 'b'], never).catch(() => (lostMs = Date.now())));
+    await n1.run(() => void withLocks(['a', 'b'], never).catch(() => (lostMs = Date.now())));
     await cluster.advance(1000);
-    await n2.run(() => Paxtor.withLock('a', { steal: true }, () => undefined));
-    assert.ok((await n2.run(() => Paxtor.withLock('b', Date.now))) - lostMs >= locks.stopMs);
+    await n2.run(() => withLock('a', { steal: true }, () => undefined));
+    assert.ok((await n2.run(() => withLock('b', Date.now))) - lostMs >= locks.stopMs);
   }));
 
 test('work does not begin when one of its locks was lost as the last one came', () =>
@@ -71,19 +71,16 @@ test('work does not begin when one of its locks was lost as the last one came', 
     for (let turns = 0; turns < 24; turns++) {
       const [a, b] = [`a${turns}`, `b${turns}`];
       let free = (): void => undefined;
-      await n1.run(() => void Paxtor.withLock(b, () => new Promise<void>((resolve) => (free = resolve))));
+      await n1.run(() => void withLock(b, () => new Promise<void>((resolve) => (free = resolve))));
       await cluster.advance(200);
       await n1.run(
-        () =>
-          void Paxtor.withLocks([a, b], (holds) => states.push(...holds.map(({ state }) => state))).catch(
-            () => undefined,
-          ),
+        () => void withLocks([a, b], (holds) => states.push(...holds.map(({ state }) => state))).catch(() => undefined),
       );
       await cluster.advance(200);
       await n1.run(async () => {
         free();
         for (let turn = 0; turn < turns; turn++) await Promise.resolve();
-        await Paxtor.withLock(a, { steal: true }, () => undefined);
+        await withLock(a, { steal: true }, () => undefined);
       });
     }
     assert.deepEqual(
@@ -138,7 +135,7 @@ test('with short times a short pause is taken off what remains', () =>
     const [only] = await cluster.startSettledWith({ clusterSize: 1, locks: QUICK_LOCK_TIMES }, 1);
     let leftMs = NaN;
     const work = only?.node.run(() =>
-      Paxtor.withLock('a', (hold) => {
+      withLock('a', (hold) => {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, QUICK_LOCK_TIMES.fenceMs);
         leftMs = hold.remainingMs();
       }),

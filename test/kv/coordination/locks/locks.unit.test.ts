@@ -1,7 +1,7 @@
 /** Locks on three nodes: one holder at a time, served in the order of asking, free when the holder has ended. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type Hold } from '../../../../kv/index.ts';
+import { Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import { encodeKey } from '../../../../kv/key.ts';
 import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
@@ -44,7 +44,7 @@ function queueLength(key: unknown): number {
 
 /** Asks without waiting whether somebody has the lock. */
 function isFree(number: number, key: unknown): Promise<boolean> {
-  return on(number, () => Paxtor.withLock(key, { ifAvailable: true }, (hold) => hold !== null));
+  return on(number, () => withLock(key, { ifAvailable: true }, (hold) => hold !== null));
 }
 
 test('one process at a time has a lock, on whichever node, and every grant has a higher token', async () => {
@@ -70,7 +70,7 @@ test('waiters are served in the order of asking', async () => {
   const { pid } = await holder(1, key);
   const waiting: Promise<unknown>[] = [];
   for (let i = 0; i < 9; i++) {
-    waiting.push(on((i % 3) + 1, () => Paxtor.withLock(key, () => void order.push(i))));
+    waiting.push(on((i % 3) + 1, () => withLock(key, () => void order.push(i))));
     // the next one asks when this one stands in the queue
     await eventually(() => queueLength(key) === i + 2);
   }
@@ -171,7 +171,7 @@ test('of a crowd that wants one lock a part is in the queue; all have their turn
   const [patient, served] = [numbers.filter((i) => i % 3 !== 0), [] as number[]];
   const impatient = new AbortController();
   const work = (i: number): Promise<void> =>
-    Paxtor.withLock(key, patient.includes(i) ? {} : { signal: impatient.signal }, () => void served.push(i));
+    withLock(key, patient.includes(i) ? {} : { signal: impatient.signal }, () => void served.push(i));
   const crowd = on(1, () => Promise.allSettled(numbers.map(work)));
   await eventually(() => queueLength(key) === 1 + QUEUED_MAX);
   impatient.abort();
@@ -187,19 +187,19 @@ test('what a process does withLock ends with it, whatever it waits for', async (
   const pids = await on(1, async () => {
     let onHeld: () => void = () => undefined;
     const isHeld = new Promise<void>((resolve) => (onHeld = resolve));
-    const works = spawn((self) => Paxtor.withLock(held, () => (onHeld(), self.receive())));
-    const waits = spawn((self) => Paxtor.withLock(wanted, () => self.receive()));
+    const works = spawn((self) => withLock(held, () => (onHeld(), self.receive())));
+    const waits = spawn((self) => withLock(wanted, () => self.receive()));
     await isHeld;
     return [works, waits];
   });
   await eventually(() => queueLength(wanted) === 2);
   await on(3, async (self) => {
     for (const pid of pids) self.exit(pid, 'kill');
-    await Paxtor.withLock(held, () => undefined);
+    await withLock(held, () => undefined);
   });
   await eventually(() => queueLength(wanted) === 1);
   await on(3, async (self) => self.exit(other, 'kill'));
-  await on(3, () => Paxtor.withLock(wanted, () => undefined));
+  await on(3, () => withLock(wanted, () => undefined));
 });
 
 test('lock outside of a process is refused with a word about withLock', async () => {
@@ -211,7 +211,7 @@ test('shared holders have a lock together, an exclusive one alone, and nobody pa
   const events: string[] = [];
   const ask = (number: number, name: string, mode: 'shared' | 'exclusive', until: Promise<void>): Promise<void> =>
     on(number, () =>
-      Paxtor.withLock(key, { mode }, async () => {
+      withLock(key, { mode }, async () => {
         events.push(`${name} begins`);
         await until;
         events.push(`${name} ends`);
@@ -242,9 +242,7 @@ test('a semaphore lets so many in', async () => {
     await new Promise((resolve) => setTimeout(resolve, 2));
     inside -= 1;
   };
-  await Promise.all(
-    Array.from({ length: 24 }, (_, i) => on((i % 3) + 1, () => Paxtor.withLock(key, { permits: 3 }, work))),
-  );
+  await Promise.all(Array.from({ length: 24 }, (_, i) => on((i % 3) + 1, () => withLock(key, { permits: 3 }, work))));
   assert.equal(Math.max(...seen), 3);
 });
 
@@ -253,13 +251,13 @@ test('who gives up waiting leaves the queue: by time, and by a signal', async ()
   const { pid } = await holder(1, key);
   const never = (): never => assert.fail('it never had the lock');
   await assert.rejects(
-    on(2, () => Paxtor.withLock(key, { timeoutMs: 20 }, never)),
+    on(2, () => withLock(key, { timeoutMs: 20 }, never)),
     (error) => hasCode(error, 'timeout'),
   );
   const cause = new Error('no time');
   const waits = on(2, async () => {
     const controller = new AbortController();
-    const waiting = Paxtor.withLock(key, { signal: controller.signal }, never);
+    const waiting = withLock(key, { signal: controller.signal }, never);
     await eventually(() => queueLength(key) === 2);
     controller.abort(cause);
     await waiting;
@@ -274,7 +272,7 @@ test('a stolen lock is lost at once: the holder is told, and its process ends', 
   const { pid, hold } = await holder(1, key);
   const token = await on(2, async (self) => {
     const ref = self.monitor(pid);
-    const stolen = await Paxtor.withLock(key, { steal: true }, async (own) => {
+    const stolen = await withLock(key, { steal: true }, async (own) => {
       const { reason } = await self.receive(isDown(ref));
       assert.deepEqual(reason, tuple(atom('lock_lost'), key));
       return own.token;
@@ -289,11 +287,11 @@ test('a stolen lock is lost at once: the holder is told, and its process ends', 
 test('who loses the lock while it works is told by a rejection, and the result of the work is not given', async () => {
   const key = newKey();
   const work = on(1, () =>
-    Paxtor.withLock(key, ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))),
+    withLock(key, ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))),
   );
   const seen = assert.rejects(work, (error) => hasCode(error, 'lock_lost'));
   await eventually(() => queueLength(key) === 1);
-  await on(2, () => Paxtor.withLock(key, { steal: true }, () => undefined));
+  await on(2, () => withLock(key, { steal: true }, () => undefined));
   await seen;
 });
 
@@ -304,7 +302,7 @@ test('an error of the own code comes through, and the lock is free', async () =>
     throw error;
   };
   await assert.rejects(
-    on(1, () => Paxtor.withLock(key, work)),
+    on(1, () => withLock(key, work)),
     error,
   );
   assert.equal(await isFree(2, key), true);
@@ -314,7 +312,7 @@ test('several locks at once: all of them or none, and nobody waits for ever, wha
   const keys = [newKey(), newKey(), newKey()];
   const inside = new Map(keys.map((key) => [key, 0]));
   const work = async (wanted: readonly string[]): Promise<void> =>
-    Paxtor.withLocks(wanted, async (holds) => {
+    withLocks(wanted, async (holds) => {
       assert.deepEqual(
         holds.map(({ key }) => key),
         wanted,
@@ -336,34 +334,34 @@ test('several locks at once: all of them or none, and nobody waits for ever, wha
 
   const { pid } = await holder(1, b);
   const options = { ifAvailable: true } as const;
-  assert.equal(await on(2, () => Paxtor.withLocks([a, b, c], options, (holds) => holds)), null);
+  assert.equal(await on(2, () => withLocks([a, b, c], options, (holds) => holds)), null);
   await assert.rejects(
-    on(2, () => Paxtor.withLocks([c, b, a], { timeoutMs: 50 }, () => undefined)),
+    on(2, () => withLocks([c, b, a], { timeoutMs: 50 }, () => undefined)),
     (error) => hasCode(error, 'timeout'),
   );
   for (const key of [a, c]) assert.equal(await isFree(3, key), true);
   await on(1, async (self) => self.exit(pid, Exit.kill));
-  await on(2, () => Paxtor.withLocks([a, a], ([first, second]) => assert.equal(first, second)));
+  await on(2, () => withLocks([a, a], ([first, second]) => assert.equal(first, second)));
 });
 
 test('one of several locks is lost while the others are waited for: nothing runs, and nothing is kept', async () => {
   const [first, second] = [newKey(), newKey()].sort() as [string, string];
   const { pid } = await holder(1, second);
   let hasRun = false;
-  const work = on(2, () => Paxtor.withLocks([second, first], () => void (hasRun = true)));
+  const work = on(2, () => withLocks([second, first], () => void (hasRun = true)));
   const seen = assert.rejects(work, (error) => hasCode(error, 'lock_lost'));
   await eventually(() => queueLength(second) === 2);
-  await on(3, () => Paxtor.withLock(first, { steal: true }, () => undefined));
+  await on(3, () => withLock(first, { steal: true }, () => undefined));
   await seen;
   await on(1, async (self) => self.exit(pid, Exit.kill));
-  for (const key of [first, second]) await on(3, () => Paxtor.withLock(key, () => undefined));
+  for (const key of [first, second]) await on(3, () => withLock(key, () => undefined));
   assert.equal(hasRun, false);
 });
 
 test('wrong options are refused by name', async () => {
   const refused = (options: object, text: RegExp): Promise<void> =>
     assert.rejects(
-      Paxtor.withLock('x', options as never, () => undefined),
+      withLock('x', options as never, () => undefined),
       (error) => hasCode(error, 'invalid_value') && text.test(String(error)),
     );
   await refused({ mod: 'shared' }, /there is no option mod/);
@@ -374,14 +372,14 @@ test('wrong options are refused by name', async () => {
   await refused({ timeoutMs: -1 }, /timeoutMs must be/);
   await refused({ takeover: 'soon' }, /takeover must be/);
   const wrong = [
-    Paxtor.withLock('x', (() => undefined) as never, { ifAvailable: true } as never),
-    Paxtor.withLock(undefined, () => undefined),
+    withLock('x', (() => undefined) as never, { ifAvailable: true } as never),
+    withLock(undefined, () => undefined),
     Paxtor.lock('x', { self: 5 } as never),
     Paxtor.query(5 as never),
   ];
   for (const one of wrong) await assert.rejects(one, (error) => hasCode(error, 'invalid_value'));
   await assert.rejects(
-    Paxtor.withLock(
+    withLock(
       () => undefined,
       () => undefined,
     ),

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ProposerEngine } from '../../../../kv/bucket/proposer/proposer-engine.ts';
-import { Cluster, Paxtor, type Hold } from '../../../../kv/index.ts';
+import { Cluster, withLock, type Hold } from '../../../../kv/index.ts';
 import { Holds } from '../../../../kv/locks/holds.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { SimulatedNetwork } from '../../../../kv/testing/simulated-network.ts';
 
 /** For as long as it can. */
 function take(holds: Hold[]): void {
-  Paxtor.withLock('lock', (hold) => new Promise(() => holds.push(hold))).catch(() => undefined);
+  withLock('lock', (hold) => new Promise(() => holds.push(hold))).catch(() => undefined);
 }
 
 test('three of five give a holder up, the last of them after a newcomer has begun to vouch for it', (t) => {

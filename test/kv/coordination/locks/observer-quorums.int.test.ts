@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AcceptorEngine } from '../../../../kv/bucket/acceptor/acceptor-engine.ts';
 import type { Beat } from '../../../../kv/bucket/beats.ts';
-import { Cluster, Paxtor } from '../../../../kv/index.ts';
+import { Cluster, withLock } from '../../../../kv/index.ts';
 import { Queues } from '../../../../kv/locks/queues.ts';
 import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
 import { times } from '../../../kit/soak.ts';
@@ -28,7 +28,7 @@ class Lock {
           signal.addEventListener('abort', () => resolve());
           this.seen.push([...this.#holders.set(name, resolve).keys()].join(' and '));
         }).then(() => this.#holders.delete(name));
-      await this.#cluster.node(name).run(() => void Paxtor.withLock('lock', hold).catch(() => undefined));
+      await this.#cluster.node(name).run(() => void withLock('lock', hold).catch(() => undefined));
       await this.#cluster.advance(200);
     }
   }
@@ -73,9 +73,7 @@ test('that costs each who waits one round more, and no pause', () =>
   simulate({ nodes: 3, seeds: 1, latencyMs }, async (cluster) => {
     const lock = new Lock(cluster);
     await lock.ask('n1');
-    const all = cluster
-      .node('n2')
-      .run(() => Promise.all(Array.from({ length: 50 }, () => Paxtor.withLock('lock', () => 0))));
+    const all = cluster.node('n2').run(() => Promise.all(Array.from({ length: 50 }, () => withLock('lock', () => 0))));
     await cluster.advance(1000);
     cluster.crash('n3');
     await cluster.restart('n3');

@@ -1,7 +1,7 @@
 /** Locks of nodes that are lost, or do not reach each other. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type Hold, type Quorate } from '../../../../kv/index.ts';
+import { Paxtor, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
 import { LOCK_TIMES } from '../../../../kv/locks/times.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import type { Settle } from '../../../../kv/bucket/requests.ts';
@@ -19,7 +19,7 @@ test('work under a lock that is lost without a quorum rejects while there is sti
     const [first, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     let hold: Hold | null = null;
     const work = first.node.run(() =>
-      Paxtor.withLock('a', async (held) => {
+      withLock('a', async (held) => {
         hold = held;
         await cutOff(cluster, ...others);
         await new Promise(() => undefined);
@@ -33,7 +33,7 @@ test('a lock that is given back without a quorum is over in time', () =>
   withInside(async (cluster) => {
     const [first, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const result = await first.node.run(() =>
-      Paxtor.withLock('a', async () => {
+      withLock('a', async () => {
         await cutOff(cluster, ...others);
         return 'done';
       }),
@@ -69,10 +69,10 @@ test('a node that is lost while it waits leaves the queue, and the next one gets
     const waiting = async (): Promise<string[]> =>
       (await first.node.run(() => Paxtor.query())).flatMap(({ waiters }) => waiters.map(({ node }) => node));
     const got = await first.node.run(() =>
-      Paxtor.withLock('a', async () => {
-        client.node.run(() => Paxtor.withLock('a', () => undefined)).catch(() => undefined);
+      withLock('a', async () => {
+        client.node.run(() => withLock('a', () => undefined)).catch(() => undefined);
         await eventually(async () => (await waiting()).length === 1);
-        const next = second.node.run(() => Paxtor.withLock('a', () => 'next'));
+        const next = second.node.run(() => withLock('a', () => 'next'));
         await eventually(async () => (await waiting()).length === 2);
         await cluster.crash(client);
         await eventually(async () => (await waiting()).join() === cluster.name(2));
@@ -91,7 +91,7 @@ test('work that does not end when its node stops loses the lock, and has its tim
     let lostMs = Infinity;
     const held = new Promise<void>((resolve) => {
       const work = first.node.run(() =>
-        Paxtor.withLock('a', () => {
+        withLock('a', () => {
           resolve();
           return new Promise(() => undefined);
         }).catch(() => (lostMs = performance.now())),
@@ -99,7 +99,7 @@ test('work that does not end when its node stops loses the lock, and has its tim
       work.catch(() => undefined);
     });
     await held;
-    const next = second.node.run(() => Paxtor.withLock('a', () => performance.now()));
+    const next = second.node.run(() => withLock('a', () => performance.now()));
     await first.stop();
     const afterMs = (await next) - lostMs;
     assert.ok(afterMs >= locks.stopMs - 1, `after ${afterMs} ms`);
@@ -114,8 +114,8 @@ test('a node that stops while it waits leaves the queue before it is gone', () =
     const waiters = async (): Promise<number> =>
       (await first.node.run(() => Paxtor.query())).flatMap((lock) => lock.waiters).length;
     await first.node.run(() =>
-      Paxtor.withLock('a', async () => {
-        client.node.run(() => Paxtor.withLock('a', () => undefined)).catch(() => undefined);
+      withLock('a', async () => {
+        client.node.run(() => withLock('a', () => undefined)).catch(() => undefined);
         await eventually(async () => (await waiters()) === 1);
         await client.stop();
         assert.equal(await waiters(), 0);
@@ -140,8 +140,8 @@ test('clients that reach the members and not each other hand a lock on, and take
     const waiters = async (): Promise<number> =>
       (await a.node.run(() => Paxtor.query())).flatMap((lock) => lock.waiters).length;
     const next = await a.node.run(() =>
-      Paxtor.withLock('a', async () => {
-        const work = b.node.run(() => Paxtor.withLock('a', (hold) => [hold] as const));
+      withLock('a', async () => {
+        const work = b.node.run(() => withLock('a', (hold) => [hold] as const));
         await eventually(async () => (await waiters()) === 1);
         return [work] as const;
       }),
@@ -152,8 +152,8 @@ test('clients that reach the members and not each other hand a lock on, and take
       [false, false],
     );
     const lost = a.node.run(() =>
-      Paxtor.withLock('b', async () => {
-        await b.node.run(() => Paxtor.withLock('b', { steal: true }, () => undefined));
+      withLock('b', async () => {
+        await b.node.run(() => withLock('b', { steal: true }, () => undefined));
         await new Promise(() => undefined);
       }),
     );
@@ -168,8 +168,8 @@ test('who ends when he has released a lock has told the next one, also when othe
     const waiters = async (): Promise<number> =>
       (await first.node.run(() => Paxtor.query())).flatMap((lock) => lock.waiters).length;
     const next = await client.node.run(() =>
-      Paxtor.withLock('a', async () => {
-        const work = first.node.run(() => Paxtor.withLock('a', () => 'next'));
+      withLock('a', async () => {
+        const work = first.node.run(() => withLock('a', () => 'next'));
         await eventually(async () => (await waiters()) === 1);
         overtakeChanges(client);
         return [work] as const;
@@ -199,7 +199,7 @@ test('work under a lock may finish when its node stops: then the next one has it
     const [first, second] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate];
     const told: string[] = [];
     const work = first.node.run(() =>
-      Paxtor.withLock('a', async ({ signal }) => {
+      withLock('a', async ({ signal }) => {
         await new Promise((resolve) => signal.addEventListener('abort', resolve));
         told.push((signal.reason as { code: string }).code);
         await new Promise((resolve) => setTimeout(resolve, 100));
@@ -209,10 +209,10 @@ test('work under a lock may finish when its node stops: then the next one has it
     );
     await eventually(async () => (await second.node.run(() => Paxtor.query())).length === 1);
     const waiting = assert.rejects(
-      first.node.run(() => Paxtor.withLock('a', () => undefined)),
+      first.node.run(() => withLock('a', () => undefined)),
       (error) => hasCode(error, 'stopped'),
     );
-    const next = second.node.run(() => Paxtor.withLock('a', () => void told.push('next')));
+    const next = second.node.run(() => withLock('a', () => void told.push('next')));
     await eventually(async () => (await second.node.run(() => Paxtor.query()))[0]?.waiters.length === 2);
     await first.stop();
     assert.equal(await work, 'result');

@@ -1,7 +1,7 @@
 /** `Paxtor.query`: who holds the locks of the cluster and who waits for them, asked on any node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type LockStatus, type WithLockOptions } from '../../../../kv/index.ts';
+import { Paxtor, withLock, type LockStatus, type WithLockOptions } from '../../../../kv/index.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
 import { tuple } from '../../../../runtime/index.ts';
 import { until } from '../../../kit/wait.ts';
@@ -14,7 +14,7 @@ const { on } = cluster;
 function keep(number: number, key: unknown, options: WithLockOptions = {}): () => Promise<void> {
   let free: () => void = () => undefined;
   const kept = new Promise<void>((resolve) => (free = resolve));
-  const over = on(number, () => Paxtor.withLock(key, options, () => kept));
+  const over = on(number, () => withLock(key, options, () => kept));
   return () => {
     free();
     return over;

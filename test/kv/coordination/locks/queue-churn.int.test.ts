@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ProposerEngine } from '../../../../kv/bucket/proposer/proposer-engine.ts';
-import { Paxtor, Register } from '../../../../kv/index.ts';
+import { kv, withLock } from '../../../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../../../kv/testing/index.ts';
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -11,7 +11,7 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 function churn(node: TestNode, forMs: number): Promise<void> {
   return node.run(async () => {
     for (let ms = 0; ms < forMs; ms += 50, await sleep(50))
-      Paxtor.withLock('lock', { timeoutMs: 1000 }, () => undefined).catch(String);
+      withLock('lock', { timeoutMs: 1000 }, () => undefined).catch(String);
   });
 }
 
@@ -25,9 +25,7 @@ async function cutForAWhile(cluster: TestCluster, other: string): Promise<void> 
 
 test('a holder whose links are cut in turn keeps its lock amid waiters who come and go', () =>
   simulate({ latencyMs: [13, 17], seeds: 3 }, async (cluster) => {
-    const held = cluster.nodes[0].run(() =>
-      Paxtor.withLock('lock', () => sleep(15_000).then(() => 'kept')).catch(String),
-    );
+    const held = cluster.nodes[0].run(() => withLock('lock', () => sleep(15_000).then(() => 'kept')).catch(String));
     await cluster.advance(1000);
     const waiters = Promise.all(cluster.nodes.map((node) => churn(node, 14_000)));
     await cluster.advance(2000);
@@ -39,9 +37,9 @@ test('a holder whose links are cut in turn keeps its lock amid waiters who come 
 test('a member that alone has given up a waiter does not try to erase it after each change of the queue', (t) =>
   simulate({ latencyMs: [1, 2] }, async (cluster) => {
     const [first, , third] = cluster.nodes;
-    const held = third.run(() => Paxtor.withLock('lock', () => sleep(12_000)));
+    const held = third.run(() => withLock('lock', () => sleep(12_000)));
     await cluster.advance(500);
-    const waited = first.run(() => Paxtor.withLock('lock', () => undefined));
+    const waited = first.run(() => withLock('lock', () => undefined));
     await cluster.advance(500);
     await cutForAWhile(cluster, 'n2');
     const { mock } = t.mock.method(ProposerEngine.prototype, 'run');
@@ -54,13 +52,13 @@ test('a member that alone has given up a waiter does not try to erase it after e
 test('the lock of one that died in an outage goes to the first who asks afterwards, at once', () =>
   simulate({ latencyMs: [1, 2], seeds: 3 }, async (cluster) => {
     const [first, second] = cluster.nodes;
-    await first.run(() => new Promise((held) => void Paxtor.withLock('lock', () => new Promise(held)).catch(String)));
+    await first.run(() => new Promise((held) => void withLock('lock', () => new Promise(held)).catch(String)));
     cluster.crash(first);
     cluster.cut('n3');
     await cluster.advance(20_000 + 2000 * cluster.random());
     cluster.heal();
     await second.run(async () => {
-      await Register.set('key', 1, { noQuorum: 'retry', timeoutMs: 20_000 });
-      await Paxtor.withLock('lock', { timeoutMs: 200 }, () => undefined);
+      await kv.set('key', 1, { noQuorum: 'retry', timeoutMs: 20_000 });
+      await withLock('lock', { timeoutMs: 200 }, () => undefined);
     });
   }));

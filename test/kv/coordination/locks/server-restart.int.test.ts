@@ -1,7 +1,7 @@
 /** Tickets whose lock server has ended, while their process lives and the next server beats (PROTOCOL.md, 10.4). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, startQuorate, type Hold, type Quorate, type QuorateOptions } from '../../../../kv/index.ts';
+import { Paxtor, startQuorate, withLock, type Hold, type Quorate, type QuorateOptions } from '../../../../kv/index.ts';
 import { fieldsOf, readAll, readTicket, writeBallot, writeCount, writeFlag } from '../../../../kv/storage/fields.ts';
 import { LOCK_SERVER } from '../../../../kv/locks/messages.ts';
 import { LOCK_TIMES } from '../../../../kv/locks/times.ts';
@@ -46,7 +46,7 @@ for (const clusterSize of [1, 3]) {
       const killedMs = cluster.now.getTime();
       await other.run(async () => {
         await hold.release();
-        await Paxtor.withLock('job', { timeoutMs: 3 * LOCK_TIMES.takeoverMs }, () => undefined);
+        await withLock('job', { timeoutMs: 3 * LOCK_TIMES.takeoverMs }, () => undefined);
       });
       // for all that the members know it was told of the grant
       assert.ok(cluster.now.getTime() - killedMs >= LOCK_TIMES.fenceMs + LOCK_TIMES.stopMs);
@@ -70,9 +70,9 @@ test('who waited when the system thread died waits on, and his former ticket is 
   const giveUp = new AbortController();
   let waited: Promise<unknown> = Promise.resolve();
   await a.node.run(() =>
-    Paxtor.withLock('job', async () => {
-      waited = b.node.run(() => Paxtor.withLock('job', { timeoutMs: 10 * locks.takeoverMs }, () => 'held'));
-      const givenUp = b.node.run(() => Paxtor.withLock('job', { signal: giveUp.signal }, () => assert.fail()));
+    withLock('job', async () => {
+      waited = b.node.run(() => withLock('job', { timeoutMs: 10 * locks.takeoverMs }, () => 'held'));
+      const givenUp = b.node.run(() => withLock('job', { signal: giveUp.signal }, () => assert.fail()));
       await until(async () => (await a.node.run(queues))['job']?.[1] === 2);
       const back = new Promise((resolve) => b.node.on('thread', (_, what) => what === 'replaced' && resolve(what)));
       b.node.killThread(b.node.systemThread);

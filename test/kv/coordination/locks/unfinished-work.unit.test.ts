@@ -1,7 +1,7 @@
 /** A process comes to its end while work of it goes on under a lock. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type StoreError } from '../../../../kv/index.ts';
+import { withLock, type StoreError } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
 import type { Self } from '../../../../runtime/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
@@ -15,12 +15,12 @@ async function leaving(cluster: TestCluster, work: (self: Self) => unknown): Pro
   const note = ({ code }: StoreError): number => failed.push(code);
   const leaves = async (self: Self): Promise<void> => {
     self.receive().catch(note);
-    Paxtor.withLock('key', () => work(self)).catch(note);
+    withLock('key', () => work(self)).catch(note);
     await new Promise((resolve) => setTimeout(resolve, 500));
   };
   await node.run((self) => self.spawn(leaves, { implicitSelf: true }));
   await cluster.advance(1000);
-  return { failed, isFree: await node.run(() => Paxtor.withLock('key', { ifAvailable: true }, Boolean)) };
+  return { failed, isFree: await node.run(() => withLock('key', { ifAvailable: true }, Boolean)) };
 }
 
 test('work that waits for an answer, which cannot come any more, loses its lock; nothing else fails', () =>

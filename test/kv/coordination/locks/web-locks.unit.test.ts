@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { locks, Paxtor, type Quorate, type WebLock } from '../../../../kv/index.ts';
-import { boundTo, startCaller } from '../../../../kv/node/bound.ts';
+import { boundTo, startCaller } from '../../kit/bound.ts';
 import { until } from '../../../kit/wait.ts';
 import { InsideCluster } from '../../kit/cluster-inside.ts';
 

@@ -1,7 +1,7 @@
 /** Who works under a lock with `withLock`, and is ended before he can give it back. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Paxtor, type Quorate } from '../../../../kv/index.ts';
+import { withLock, type Quorate } from '../../../../kv/index.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
 import { Exit, type Self } from '../../../../runtime/index.ts';
 import { InsideCluster } from '../../kit/cluster-inside.ts';
@@ -15,7 +15,7 @@ before(async () => {
 after(() => cluster.end());
 
 const free = (key: string): Promise<boolean> =>
-  quorate.node.run(() => Paxtor.withLock(key, { ifAvailable: true }, (hold) => hold !== null));
+  quorate.node.run(() => withLock(key, { ifAvailable: true }, (hold) => hold !== null));
 
 test('a process that is ended under a lock, or while it waits for one, leaves it to the next one', async () => {
   for (const reason of [Exit.kill, Exit.shutdown]) {
@@ -23,7 +23,7 @@ test('a process that is ended under a lock, or while it waits for one, leaves it
     let onHeld: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (onHeld = resolve));
     const work = async (self: Self): Promise<void> =>
-      Paxtor.withLock('job', async ({ signal }) => {
+      withLock('job', async ({ signal }) => {
         signal.addEventListener('abort', () => seen.push(signal.reason));
         onHeld();
         await self.receive();
@@ -34,7 +34,7 @@ test('a process that is ended under a lock, or while it waits for one, leaves it
     await quorate.node.run((self) => {
       for (const pid of [waiter, holder]) self.exit(pid, reason);
     });
-    await quorate.node.run(() => Paxtor.withLock('job', () => undefined));
+    await quorate.node.run(() => withLock('job', () => undefined));
     assert.equal(seen.length, 1);
     assert.ok(hasCode(seen[0], 'lock_lost') && /has ended/.test(String(seen[0])), String(seen[0]));
   }
@@ -46,7 +46,7 @@ test('work that goes on when its process has come to its end keeps the lock unti
   const [working] = await quorate.node.run(async () => {
     let onHeld: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (onHeld = resolve));
-    const all = Paxtor.withLock('detached', () => {
+    const all = withLock('detached', () => {
       onHeld();
       return work;
     });

@@ -1,7 +1,7 @@
 /** Singletons that always run: one of the nodes runs it, the others stand by, and none of their trees suffers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, type Hold } from '../../../../kv/index.ts';
+import { Paxtor, withLock, type Hold } from '../../../../kv/index.ts';
 import { atom, Exit, isDown, tuple, type Pid, type Self } from '../../../../runtime/index.ts';
 import { GenServer, Next, Registry, Supervisor } from '../../../../supervisors/index.ts';
 import type { CallResult, ChildSpec, InitResult } from '../../../../supervisors/index.ts';
@@ -103,7 +103,7 @@ test('one whose lock is lost is ended at once with all below it, and its supervi
     const run = newest('lost') as Run;
     assert.equal(run.isOver, false);
     const isOver = await on(1, () =>
-      Paxtor.withLock(tuple(atom('$singleton'), 'lost'), { steal: true }, () => eventually(() => run.isOver, '', 50)),
+      withLock(tuple(atom('$singleton'), 'lost'), { steal: true }, () => eventually(() => run.isOver, '', 50)),
     );
     assert.equal(isOver, undefined);
   }
@@ -132,7 +132,7 @@ for (const how of ['from outside', 'after its time', 'by the one above it']) {
       // who is only linked to it lives on
       self.trapExit(true);
       self.link(pid);
-      const next = Paxtor.withLock(tuple(atom('$singleton'), how), () => isAlive(first));
+      const next = withLock(tuple(atom('$singleton'), how), () => isAlive(first));
       if (how === 'from outside') self.exit(pid, Exit.kill);
       await Supervisor.stop(tree);
       assert.equal(await next, false);
@@ -151,7 +151,7 @@ test('a lock that is lost does not end the registry in which a supervisor below 
     const top = Supervisor.childSpec({ children: [named] });
     const tree = await Supervisor.startLink({ children: [Paxtor.childSpec('named', top)] });
     await eventually(() => runs.has('named'));
-    await Paxtor.withLock(tuple(atom('$singleton'), 'named'), { steal: true }, async () => {
+    await withLock(tuple(atom('$singleton'), 'named'), { steal: true }, async () => {
       await eventually(() => newest('named')?.isOver === true);
       await Supervisor.stop(tree);
     });
@@ -181,7 +181,7 @@ for (const when of ['runs', 'starts']) {
         children: [Paxtor.childSpec(when, Supervisor.childSpec({ children: specs }))],
       });
       await eventually(() => children.length === 2);
-      await Paxtor.withLock(tuple(atom('$singleton'), when), { steal: true }, async () => {
+      await withLock(tuple(atom('$singleton'), when), { steal: true }, async () => {
         await eventually(() => !children.some(isAlive));
         await Supervisor.stop(tree);
       });

@@ -32,15 +32,15 @@ import { equalTerms } from '../../runtime/internal.ts';
  * The present value of a register, or of a key that was put; null when there is none.
  *
  * ```ts
- * const colour = await Register.get('colour'); // 'red', or null
+ * const colour = await kv.get('colour'); // 'red', or null
  * ```
  *
  * Linearizable: it sees every write that was answered before. Rejects with `no_quorum` or `timeout` when too few
  * members are in reach.
  */
 async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<T | null> {
-  const { bucket, timeoutMs } = registerOptions('Register.get', options);
-  const request = { kind: 'get', key: accepted('Register.get', encodeKey(key)), timeoutMs } as const;
+  const { bucket, timeoutMs } = registerOptions('kv.get', options);
+  const request = { kind: 'get', key: accepted('kv.get', encodeKey(key)), timeoutMs } as const;
   const cell = await runRequest(bucket, request, options, liveCell);
   return cell === null ? null : (decodeValue(cell.value) as T);
 }
@@ -49,14 +49,14 @@ async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Pr
  * Stores a value over whatever is there: the last write wins. Resolves to the value.
  *
  * ```ts
- * await Register.set('session', { user: 'anna' }, { until: PaxosKV.now() + 60_000 });
+ * await kv.set('session', { user: 'anna' }, { until: PaxosKV.now() + 60_000 });
  * ```
  *
  * Rejects with `write_once` for a key that was put, with `no_quorum` and `timeout` when nothing was written, and with
  * `unknown` when time is up, or nodes were lost, and it may be written still.
  */
 async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promise<T> {
-  const of = 'Register.set';
+  const of = 'kv.set';
   const read = writeOptions(of, options);
   if (value === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: the value is undefined`);
   const stored = value === null ? null : accepted(of, encodeValue(value));
@@ -74,17 +74,17 @@ async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promi
  * Nobody writes in between.
  *
  * ```ts
- * const visits = await Register.change<number>('visits', (n) => (n ?? 0) + 1);
+ * const visits = await kv.update<number>('visits', (n) => (n ?? 0) + 1);
  * ```
  *
  * `change` must be pure and synchronous, since it may run more than once; null ends the register. Giving back what it
  * got writes nothing, no lifetime either: `compareAndSet` and `touch` renew one. What it throws rejects, and nothing
  * is written. Rejects otherwise as `set` does.
  */
-function change<T = unknown>(key: unknown, fn: (value: T | null) => T, options?: WriteOptions): Promise<T>;
-function change<T = unknown>(key: unknown, fn: ChangeFunction<T>, options?: WriteOptions): Promise<T | null>;
-async function change<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
-  const { value } = await changeRegister('Register.change', key, fn as ChangeFunction, options);
+function update<T = unknown>(key: unknown, fn: (value: T | null) => T, options?: WriteOptions): Promise<T>;
+function update<T = unknown>(key: unknown, fn: ChangeFunction<T>, options?: WriteOptions): Promise<T | null>;
+async function update<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
+  const { value } = await changeRegister('kv.update', key, fn as ChangeFunction, options);
   return decodeValue(value) as T | null;
 }
 
@@ -93,7 +93,7 @@ async function change<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOpti
  * did.
  *
  * ```ts
- * const isMine = await Register.compareAndSet('owner', null, 'anna');
+ * const isMine = await kv.compareAndSet('owner', null, 'anna');
  * ```
  *
  * A value that changed and came back is equal: put a counter into it where that matters. Rejects as `set` does.
@@ -104,7 +104,7 @@ async function compareAndSet(
   value: unknown,
   options: WriteOptions = {},
 ): Promise<boolean> {
-  const of = 'Register.compareAndSet';
+  const of = 'kv.compareAndSet';
   // nothing is ever undefined: whoever means a key that is not there says null
   if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
   // as they are now: the caller may change them while this waits
@@ -118,13 +118,13 @@ async function compareAndSet(
  * Ends a register. Resolves to whether there was one. Rejects as `set` does.
  *
  * ```ts
- * await Register.delete('session');
+ * await kv.delete('session');
  * ```
  */
 async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): Promise<boolean> {
-  const { bucket, timeoutMs, guard } = holdingOptions('Register.delete', options);
+  const { bucket, timeoutMs, guard } = holdingOptions('kv.delete', options);
   const write = { kind: 'write', value: null, lifetime: null, expected: 'any', guard } as const;
-  const request = { ...write, key: accepted('Register.delete', encodeKey(key)), timeoutMs };
+  const request = { ...write, key: accepted('kv.delete', encodeKey(key)), timeoutMs };
   return runRequest(bucket, request, options, writtenUnder(guard));
 }
 
@@ -133,16 +133,16 @@ async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): 
  * a register. Rejects as `set` does.
  *
  * ```ts
- * await Register.touch('session', { until: PaxosKV.now() + 60_000 });
+ * await kv.touch('session', { until: PaxosKV.now() + 60_000 });
  * ```
  *
  * What the register hung on before does not end it any more, not even when that had ended and the members were about to
  * agree on it.
  */
 async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean> {
-  const read = writeOptions('Register.touch', options);
+  const read = writeOptions('kv.touch', options);
   const { bucket, guard } = read;
-  const encoded = accepted('Register.touch', encodeKey(key));
+  const encoded = accepted('kv.touch', encodeKey(key));
   return withLifetime(read, options, (given) =>
     runRequest(bucket, { kind: 'touch', key: encoded, guard, ...given }, options, writtenUnder(guard)),
   );
@@ -158,11 +158,11 @@ function writtenUnder(guard: Guard | null): Style<boolean> {
   });
 }
 
-export const Register: {
+export const kv: {
   readonly get: typeof get;
   readonly set: typeof set;
-  readonly change: typeof change;
+  readonly update: typeof update;
   readonly compareAndSet: typeof compareAndSet;
   readonly delete: typeof remove;
   readonly touch: typeof touch;
-} = { get, set, change, compareAndSet, delete: remove, touch };
+} = { get, set, update, compareAndSet, delete: remove, touch };
