@@ -2,7 +2,7 @@
 import { invalid, isName, type Checked } from '../../key.ts';
 import { findUnknownOption } from '../../errors.ts';
 import type { Plan } from './record.ts';
-import { faultOf } from './ticks.ts';
+import { findSyntaxError, tickAfter } from './ticks.ts';
 
 export interface ScheduleOptions {
   /** Where the expression is read, as in `Europe/Berlin`; default UTC. */
@@ -77,7 +77,10 @@ export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number)
 
 function faultOfWhen(when: unknown, timeZone: unknown, nowMs: number): string | null {
   if (typeof timeZone !== 'string') return 'timeZone must be the name of a time zone';
-  if (typeof when === 'string') return faultOf(when, timeZone, nowMs);
+  if (typeof when === 'string') {
+    const plan = { when, timeZone };
+    return findSyntaxError(plan) ?? (tickAfter({ plan, sinceMs: 0 }, nowMs) === null ? `${when} never comes` : null);
+  }
   if (Number.isSafeInteger(when) && (when as number) >= INTERVAL_MS_MIN && (when as number) <= CENTURY_MS) return null;
   return `when must be an expression of cron, or a whole number of milliseconds from ${INTERVAL_MS_MIN} to a century`;
 }

@@ -13,7 +13,7 @@ import {
 } from '../../server/shape.ts';
 import { CHOICES, INTERVAL_MS_MIN } from './options.ts';
 import { OUTCOMES, RUNNING_MAX, type Plan, type ScheduleRecord } from './record.ts';
-import { isReadable } from './ticks.ts';
+import { findSyntaxError } from './ticks.ts';
 
 /** The parser of cron knows no later years. */
 const INSTANT_MS_MAX = Date.UTC(9999, 0);
@@ -46,7 +46,7 @@ const isRuns = listOf(object({ ...TICK, ...RUN, startedMs: isInstant }));
 
 const isRecord = object({
   name: isText,
-  plan: (plan) => hasPlanFields(plan) && isReadable(plan as Plan),
+  plan: (plan) => hasPlanFields(plan) && findSyntaxError(plan as Plan) === null,
   sinceMs: isInstant,
   delayMs: isOffset,
   decidedMs: isInstant,

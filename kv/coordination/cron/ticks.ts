@@ -1,172 +1,164 @@
 /**
- * When a schedule ticks. Its instants are the same on every node: they follow from the expression, its time zone, and
- * for intervals from when it was agreed on.
+ * Computes when a schedule ticks. Every node gets the same instants from the same plan.
  *
- * Where clocks are put forward what was planned for the hour that is missing comes right after it, once. Where they are
- * put back a fixed time comes once, and what is planned for every hour in both.
+ * An expression is matched against the wall clock of its time zone, by the rules of Vixie cron:
+ * - A fixed time such as `30 2 * * *` ticks when the clock first reaches or passes it. So it ticks once on the days
+ *   when that time is skipped or repeated.
+ * - Any other expression, such as `15 * * * *`, ticks whenever the clock shows a matching time.
+ *
+ * The parser sees only wall-clock times, written as if they were UTC, because its own rules for time zones differ.
  */
 import { Cron } from 'croner';
 
 export interface Timing {
   readonly plan: {
-    /** An expression of cron, or the milliseconds from tick to tick. */
+    /** A cron expression, an instant in the format of `toISOString`, or an interval in milliseconds. */
     readonly when: string | number;
     readonly timeZone: string;
   };
-  /** Intervals are counted from there. */
+  /** The instant that intervals are counted from. */
   readonly sinceMs: number;
 }
 
 const MINUTE_MS = 60_000;
-const HOUR_MS = 60 * MINUTE_MS;
-/** Between two changes of a zone's clocks lies more. */
-const GAP_STEP_MS = 24 * HOUR_MS;
-/** No clock was ever put forward by more. */
-const GAP_MS_MAX = 24 * HOUR_MS;
-/** No clock was ever further from UTC, with such a gap on top. */
-const NEAR_MS = 2 * GAP_MS_MAX;
+/** We assume that a zone changes its offset at most once a day, and by at most a day. */
+const DAY_MS = 24 * 60 * MINUTE_MS;
 
-/** The first tick after that instant; null: there is none any more. */
-export function tickAfter(timing: Timing, afterMs: number): number | null {
-  const { sinceMs } = timing;
-  const { when, timeZone } = timing.plan;
+/** Returns the first tick after `afterMs`, or null if there is none. */
+export function tickAfter({ plan: { when, timeZone }, sinceMs }: Timing, afterMs: number): number | null {
   if (typeof when === 'number') {
     const next = sinceMs + (Math.max(0, Math.floor((afterMs - sinceMs) / when)) + 1) * when;
-    return next > afterMs ? next : next + when; // fractions of a millisecond are rounded
+    return next > afterMs ? next : next + when; // The sum is rounded if `sinceMs` has a fraction.
   }
-  const next = cronOf(when, timeZone).nextRun(new Date(afterMs))?.getTime() ?? null;
-  const tick = tickOfGap(when, timeZone, afterMs, next ?? afterMs + 366 * GAP_STEP_MS) ?? next;
-  const endMs = tick !== null && isFixed(when) ? endOfRepeat(timeZone, tick) : null;
-  return endMs === null ? tick : tickAfter(timing, endMs - 1);
+  const dateMs = dateOf(when);
+  if (dateMs !== null) return dateMs > afterMs ? dateMs : null;
+  return matchAfter(when, timeZone, Math.floor(afterMs));
 }
 
-/** It names its hours and minutes, rather than saying how often. */
-function isFixed(when: string): boolean {
-  const fields = when.trim().split(/\s+/);
-  if (fields.length < 5) return /^@(?!hourly)/i.test(when.trim());
-  const [minutes, hours] = fields.slice(fields.length === 5 ? 0 : 1);
-  return !/^0+-23$/.test(hours ?? '') && !/[*?/]/.test(`${minutes} ${hours}`);
+/** Returns the instant of a schedule that ticks only once, or null for any other schedule. */
+export function dateOf(when: string | number): number | null {
+  return typeof when === 'string' && /^\d{4}-\d\d-\d\dT[\d:.]+Z$/.test(when) ? Date.parse(when) || 0 : null;
 }
 
-/** Until when clocks that were put back show times once more; null: they do not at that instant. */
-function endOfRepeat(timeZone: string, atMs: number): number | null {
-  const offset = offsetOf(timeZone, atMs);
-  const backMs = offsetOf(timeZone, atMs - GAP_STEP_MS) - offset;
-  if (backMs <= 0 || offsetOf(timeZone, atMs - backMs) === offset) return null;
-  return changeBetween(timeZone, atMs - backMs, atMs) + backMs;
-}
-
-/** The newest ticks after `fromMs`, up to and with `toMs`, at most so many, in their order. */
-export function newestTicks(timing: Timing, fromMs: number, toMs: number, countMax: number): number[] {
-  const ticks = firstTicks(timing, fromMs, toMs, countMax + 1);
-  if (ticks.length <= countMax) return ticks;
-  // From the end, a stretch at a time: longer while there are few in it, shorter where there are too many to list.
-  let newest: number[] = [];
-  for (let [endMs, spanMs] = [toMs, MINUTE_MS]; newest.length < countMax && endMs > fromMs;) {
-    const found = firstTicks(timing, Math.max(fromMs, endMs - spanMs), endMs, countMax + 1);
-    if (found.length > countMax) spanMs /= 2;
-    else {
-      newest = [...found, ...newest];
-      endMs -= spanMs;
-      spanMs *= 2;
-    }
-  }
-  return newest.slice(-countMax);
-}
-
-function firstTicks(timing: Timing, fromMs: number, toMs: number, countMax: number): number[] {
-  const ticks: number[] = [];
-  for (let tick = tickAfter(timing, fromMs); tick !== null && tick <= toMs; tick = tickAfter(timing, tick)) {
-    ticks.push(tick);
-    if (ticks.length === countMax) break;
-  }
-  return ticks;
-}
-
-/**
- * What is wrong with an expression, or null.
- *
- * @param nowMs it must tick after that
- */
-export function faultOf(when: string, timeZone: string, nowMs: number): string | null {
-  try {
-    offsetOf(timeZone, nowMs);
-  } catch {
-    return `there is no time zone ${timeZone}: give one such as 'Europe/Berlin'`;
-  }
-  try {
-    if (cronOf(when, timeZone).nextRun(new Date(nowMs)) !== null) return null;
-    return `${when} never comes`;
-  } catch (error) {
-    const why = (error as Error).message.replace(/^\w+: /, '');
-    const shown = when.length > CHARACTERS_MAX ? `${when.slice(0, 40)}...` : when;
-    return `'${shown}' is no expression of cron such as '0 6 * * *': ${why}`;
-  }
-}
-
-/** Whether ticks can be reckoned by it; it may have none left. */
-export function isReadable({ when, timeZone }: Timing['plan']): boolean {
-  if (typeof when === 'number') return true;
-  try {
-    offsetOf(timeZone, 0);
-    cronOf(when, timeZone);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-const parsed: Map<string, Cron> = new Map();
-const PARSED_MAX = 1000;
-const CHARACTERS_MAX = 1000;
-/** As node-cron takes them; the parser knows their first three letters. */
-const LONG_NAME =
-  /\b(?:(?:sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|july|august|september|october|november|december)\b/gi;
-
-function cronOf(when: string, timezone: string): Cron {
-  const key = `${timezone} ${when}`;
-  let cron = parsed.get(key);
-  if (cron === undefined) {
-    // the parser counts through every range in it
-    if (when.length > CHARACTERS_MAX) throw new RangeError(`it has more than ${CHARACTERS_MAX} characters`);
-    cron = new Cron(
-      when.replace(LONG_NAME, (name) => name.slice(0, 3)),
-      { timezone },
-    );
-    if (parsed.size >= PARSED_MAX) parsed.clear();
-    parsed.set(key, cron);
-  }
-  return cron;
-}
-
-/** The parser leaves out some of what falls into an hour that is skipped. */
-function tickOfGap(when: string, timeZone: string, afterMs: number, beforeMs: number): number | null {
-  for (let fromMs = afterMs; fromMs < beforeMs; fromMs += GAP_STEP_MS) {
-    if (beforeMs - fromMs > NEAR_MS) {
-      // it may be years: only days are looked at on which some clock shows a time that is meant
-      const meant = cronOf(when, 'UTC').nextRun(new Date(fromMs - GAP_MS_MAX));
-      fromMs = Math.max(fromMs, (meant?.getTime() ?? Infinity) - NEAR_MS);
-      if (fromMs >= beforeMs) break;
-    }
-    const toMs = Math.min(fromMs + GAP_STEP_MS, beforeMs);
-    const before = offsetOf(timeZone, fromMs);
-    const gapMs = offsetOf(timeZone, toMs) - before;
-    if (gapMs <= 0 || gapMs > GAP_MS_MAX) continue;
-    const atMs = changeBetween(timeZone, fromMs, toMs);
-    // as if the clocks showed UTC: from what they would have shown to what they do show
-    const skipped = cronOf(when, 'UTC').nextRun(new Date(atMs + before - 1000));
-    if (atMs > afterMs && skipped !== null && skipped.getTime() < atMs + before + gapMs) return atMs;
+/** Searches forward through periods in which the zone's offset is constant. */
+function matchAfter(expression: string, timeZone: string, afterMs: number): number | null {
+  const pattern = parse(expression);
+  const reachedMs = isFixedTime(expression) ? latestWallTime(timeZone, afterMs) : null;
+  for (let fromMs = afterMs + 1; fromMs < Infinity;) {
+    const offset = offsetAt(timeZone, fromMs);
+    const wallMs = pattern.nextRun(new Date(reachedMs ?? fromMs - 1 + offset))?.getTime() ?? Infinity;
+    const tick = Math.max(fromMs, wallMs - offset);
+    const toMs = Math.min(tick, fromMs + DAY_MS);
+    if (offsetAt(timeZone, toMs) !== offset) fromMs = findOffsetChange(timeZone, fromMs, toMs);
+    else if (toMs === tick) return tick;
+    else fromMs = Math.max(toMs, tick - 2 * DAY_MS);
   }
   return null;
 }
 
-/** The first instant with the offset of `toMs`. */
-function changeBetween(timeZone: string, fromMs: number, toMs: number): number {
-  const after = offsetOf(timeZone, toMs);
+/** An expression has a fixed time if it lists its hours and minutes, without a wildcard or a step. */
+function isFixedTime(expression: string): boolean {
+  const fields = expression.trim().split(/\s+/);
+  if (fields.length < 5) return !/@hourly/i.test(expression);
+  const [minutes, hours] = fields.slice(fields.length === 5 ? 0 : 1);
+  return !/[*?/]| 0+-23$/.test(`${minutes} ${hours}`);
+}
+
+/** Returns the latest time that the wall clock has shown. It is ahead of the clock after the clock was set back. */
+function latestWallTime(timeZone: string, atMs: number): number {
+  const [before, offset] = [offsetAt(timeZone, atMs - DAY_MS), offsetAt(timeZone, atMs)];
+  if (before <= offset) return atMs + offset;
+  return Math.max(atMs + offset, findOffsetChange(timeZone, atMs - DAY_MS, atMs) - 1 + before);
+}
+
+/** Returns the last `limit` ticks after `fromMs` and up to `toMs`, oldest first. */
+export function newestTicks(timing: Timing, fromMs: number, toMs: number, limit: number): number[] {
+  const ticks = firstTicks(timing, fromMs, toMs, limit + 1);
+  if (ticks.length <= limit) return ticks;
+  // There may be millions, so search backwards with a window that adapts to their density.
+  let newest: number[] = [];
+  for (let [endMs, spanMs] = [toMs, MINUTE_MS]; newest.length < limit && endMs > fromMs;) {
+    const found = firstTicks(timing, Math.max(fromMs, endMs - spanMs), endMs, limit + 1);
+    if (found.length > limit) spanMs /= 2;
+    else [newest, endMs, spanMs] = [[...found, ...newest], endMs - spanMs, spanMs * 2];
+  }
+  return newest.slice(-limit);
+}
+
+function firstTicks(timing: Timing, fromMs: number, toMs: number, limit: number): number[] {
+  const ticks: number[] = [];
+  for (let tick = tickAfter(timing, fromMs); tick !== null && tick <= toMs; tick = tickAfter(timing, tick))
+    if (ticks.push(tick) === limit) break;
+  return ticks;
+}
+
+/** Returns the reason why ticks cannot be computed from the expression or the time zone, or null if they can. */
+export function findSyntaxError({ when, timeZone }: Timing['plan']): string | null {
+  try {
+    offsetAt(timeZone, 0);
+    if (typeof when === 'string' && dateOf(when) === null) parse(when);
+    return null;
+  } catch (error) {
+    return (error as Error).message.replace(/^CronPattern: /, '');
+  }
+}
+
+const patterns: Map<string, Cron> = new Map();
+const PATTERNS_MAX = 1000;
+/** The parser iterates over every range, so a long expression could block the thread. */
+const EXPRESSION_LENGTH_MAX = 1000;
+/** node-cron accepts full names. The parser accepts only their first three letters. */
+const FULL_NAME =
+  /\b(?:(?:sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|july|august|september|october|november|december)\b/gi;
+
+function parse(expression: string): Cron {
+  let pattern = patterns.get(expression);
+  if (pattern !== undefined) return pattern;
+  if (expression.length > EXPRESSION_LENGTH_MAX)
+    throw new RangeError(`The expression is longer than ${EXPRESSION_LENGTH_MAX} characters.`);
+  // The parser would read a string with a colon as a date in another time zone.
+  if (expression.includes(':')) throw new SyntaxError('Pass a single point in time as a Date.');
+  const fields = expression.replace(FULL_NAME, (name) => name.slice(0, 3)).match(/\S+/g) ?? [];
+  const expanded = fields.map((field, i) => expandWrappingRanges(field, FIELDS[fields.length === 5 ? i + 1 : i]));
+  pattern = new Cron(expanded.join(' '), { utcOffset: 0, sloppyRanges: true });
+  if (patterns.size >= PATTERNS_MAX) patterns.clear();
+  patterns.set(expression, pattern);
+  return pattern;
+}
+
+type Field = readonly [first: number, count: number, names?: readonly string[]];
+
+const FIELDS: readonly Field[] = [
+  [0, 60],
+  [0, 60],
+  [0, 24],
+  [1, 31],
+  [1, 12, 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ')],
+  [0, 7, 'sun mon tue wed thu fri sat'.split(' ')],
+];
+
+/** Rewrites a range such as `22-2` or `fri-mon` as a list. The parser handles or refuses all other ranges. */
+function expandWrappingRanges(text: string, field: Field | undefined): string {
+  if (field === undefined) return text;
+  const [first, count, names = []] = field;
+  const valueOf = (word: string): number => (names.includes(word) ? first + names.indexOf(word) : Number(word));
+  const last = count === 7 ? 7 : first + count - 1; // Sunday is both 0 and 7.
+  return text.replace(/(\w+)-(\w+)(?:\/(\d+))?(?=,|$)/g, (range, start: string, end: string, step = '1') => {
+    const [from, to] = [valueOf(start.toLowerCase()), valueOf(end.toLowerCase())];
+    if (!(first <= to && to < from && from <= last && Number(step) > 0)) return range;
+    const values: number[] = [];
+    for (let value = from; value <= to + count; value += Number(step)) values.push(first + ((value - first) % count));
+    return values.join(',');
+  });
+}
+
+/** Returns the first instant after `fromMs` that has the offset of `toMs`. */
+function findOffsetChange(timeZone: string, fromMs: number, toMs: number): number {
+  const offset = offsetAt(timeZone, toMs);
   let [low, high] = [fromMs, toMs];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
-    if (offsetOf(timeZone, middle) === after) high = middle;
+    if (offsetAt(timeZone, middle) === offset) high = middle;
     else low = middle;
   }
   return high;
@@ -174,16 +166,12 @@ function changeBetween(timeZone: string, fromMs: number, toMs: number): number {
 
 const formats: Map<string, Intl.DateTimeFormat> = new Map();
 
-/** How far the clocks of a zone are ahead of UTC. */
-function offsetOf(timeZone: string, atMs: number): number {
+/** Returns how many milliseconds the zone's wall clock is ahead of UTC. */
+function offsetAt(timeZone: string, atMs: number): number {
   if (timeZone === 'UTC') return 0;
-  let format = formats.get(timeZone.toLowerCase());
-  if (format === undefined) {
-    format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
-    formats.set(timeZone.toLowerCase(), format);
-  }
-  const name = format.formatToParts(atMs).find(({ type }) => type === 'timeZoneName')?.value ?? '';
-  const [, sign, hours, minutes = 0, seconds = 0] = /([+-])(\d+):?(\d+)?:?(\d+)?/.exec(name) ?? [];
-  const ms = Number(hours ?? 0) * HOUR_MS + Number(minutes) * MINUTE_MS + Number(seconds) * 1000;
-  return sign === '-' ? -ms : ms;
+  const id = timeZone.toLowerCase();
+  const format = formats.get(id) ?? new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+  formats.set(id, format);
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = /GMT([+-])(\d+):(\d+):?(\d+)?/.exec(format.format(atMs)) ?? [];
+  return (sign === '-' ? -1000 : 1000) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
 }
