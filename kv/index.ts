@@ -71,7 +71,7 @@ export type {
 } from './locks/web-locks.ts';
 export { PaxosKV } from './keys/paxos-kv.ts';
 export { Paxtor } from './paxtor.ts';
-export { kv } from './keys/kv.ts';
+export { kv, type KvEntry } from './keys/kv.ts';
 export type { Failed, Found, GetResult, KeysResult, NotFound, PutResult, Refused } from './operations/results.ts';
 export type { ObserverPage } from './observe/observe.ts';
 export type { ObserveOptions } from './observe/options.ts';

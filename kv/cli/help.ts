@@ -4,7 +4,7 @@ import { Listing } from './inspect.ts';
 const FIRST: readonly (readonly [code: string, what: string])[] = [
   ['put("apple", 1)', 'a key that the cluster agrees on; the first value stays'],
   ['get("apple"), keys()', 'what is there'],
-  ['kv.set("n", 1)', 'a value that changes; also get, update, compareAndSet, delete, touch'],
+  ['kv.set("n", 1)', 'a value that changes; also get, update, compareAndSet, delete, list, watch'],
   ['quorate.status', 'the members, the quorum, and what is waited for'],
   ['ps(), tree(), info(pid)', 'the processes of this node'],
   ['spawn(async (self) => ...)', 'starts a process; self() is the one of this shell'],

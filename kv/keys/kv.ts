@@ -1,24 +1,18 @@
-/**
- * Registers: values that change, one agreement for each key. A function resolves to the plain value, or rejects with
- * StoreError (`code`, `outcome`). null stands for "nothing is there". A key that `PaxosKV.put` made can be read here,
- * and not changed (`write_once`).
- *
- * Every function takes lifetimes, as `PaxosKV.put` does: the register ends with a process (`pid`), a node, another key
- * or at a time (`until`). Those that are given replace the ones before; without any the register keeps what it has.
- *
- * Every function that writes takes `holding`, a lock under which it is done. It rejects with `fenced` when a later
- * holder of that lock has been there, with `lock_lost` when the lock is over already, and nothing is written then.
- */
+/** `kv`: the key-value API for values that change. Each key is a register with its own consensus instance. */
+import { AsyncResource } from 'node:async_hooks';
 import { Anew, AS_IT_IS, type ChangeFunction } from '../operations/apply-change.ts';
 import { changeRegister } from './cas-paxos.ts';
-import { StoreError, writeOnce } from '../errors.ts';
+import { PaxosKV } from './paxos-kv.ts';
+import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { fenced, type UnderLock } from '../operations/holding.ts';
 import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import {
   holdingOptions,
+  readScanOptions,
   registerOptions,
   writeOptions,
   type RegisterOptions,
+  type ScanOptions,
   type WriteOptions,
 } from '../operations/kv-options.ts';
 import { liveCell, withLifetime } from '../operations/lifetime.ts';
@@ -27,16 +21,26 @@ import type { Guard } from '../paxos/messages.ts';
 import { plain, type Done, type Style } from '../operations/results.ts';
 import { runRequest } from '../operations/run-request.ts';
 import { equalTerms } from '../../runtime/internal.ts';
+import { watch } from '../watch/watch.ts';
+
+/** A key and its value, as `kv.list` yields them. */
+export interface KvEntry<T = unknown> {
+  readonly key: unknown;
+  readonly value: T;
+}
+
+/** How many reads one `list` has in flight. This also bounds the number of values that it buffers. */
+const LIST_READS_MAX = 32;
 
 /**
- * The present value of a register, or of a key that was put; null when there is none.
+ * Returns the value of a key, or null if the key does not exist.
  *
  * ```ts
- * const colour = await kv.get('colour'); // 'red', or null
+ * const color = await kv.get<string>('color'); // 'red' or null
  * ```
  *
- * Linearizable: it sees every write that was answered before. Rejects with `no_quorum` or `timeout` when too few
- * members are in reach.
+ * The read is linearizable: it sees every write that was acknowledged before the call. It rejects with `no_quorum` or
+ * `timeout` if a majority of the voters cannot be reached.
  */
 async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<T | null> {
   const { bucket, timeoutMs } = registerOptions('kv.get', options);
@@ -46,14 +50,16 @@ async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Pr
 }
 
 /**
- * Stores a value over whatever is there: the last write wins. Resolves to the value.
+ * Stores a value and returns it. The last write wins, and the value null deletes the key.
  *
  * ```ts
- * await kv.set('session', { user: 'anna' }, { until: PaxosKV.now() + 60_000 });
+ * await kv.set('session', { user: 'anna' }, { ttlMs: 60_000 });
  * ```
  *
- * Rejects with `write_once` for a key that was put, with `no_quorum` and `timeout` when nothing was written, and with
- * `unknown` when time is up, or nodes were lost, and it may be written still.
+ * An existing key keeps its TTL and its other lifetimes unless the options contain a new lifetime.
+ *
+ * After a rejection with `no_quorum` or `timeout`, nothing was written. After `unknown`, the write may still take
+ * effect. A key that was created by `PaxosKV.put` cannot be changed (`write_once`).
  */
 async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promise<T> {
   const of = 'kv.set';
@@ -70,16 +76,16 @@ async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promi
 }
 
 /**
- * Changes the value to what `change` makes of the present one (null: there is none), and resolves to the new value.
- * Nobody writes in between.
+ * Atomically replaces the value of a key with `fn(value)` and returns the new value. `fn` receives null if the key does
+ * not exist, and it can return null to delete the key.
  *
  * ```ts
  * const visits = await kv.update<number>('visits', (n) => (n ?? 0) + 1);
  * ```
  *
- * `change` must be pure and synchronous, since it may run more than once; null ends the register. Giving back what it
- * got writes nothing, no lifetime either: `compareAndSet` and `touch` renew one. What it throws rejects, and nothing
- * is written. Rejects otherwise as `set` does.
+ * `fn` must be synchronous and free of side effects, because it runs again after a conflict. If it throws, the call
+ * rejects with that error and nothing is written. If it returns the value unchanged, nothing is written and the TTL is
+ * not renewed; use `touch` for that. Other failures are the same as for `set`.
  */
 function update<T = unknown>(key: unknown, fn: (value: T | null) => T, options?: WriteOptions): Promise<T>;
 function update<T = unknown>(key: unknown, fn: ChangeFunction<T>, options?: WriteOptions): Promise<T | null>;
@@ -89,14 +95,15 @@ async function update<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOpti
 }
 
 /**
- * Stores a value if the present one equals `expected` (null: there is none), compared as data. Resolves to whether it
- * did.
+ * Stores `value` only if the current value is deeply equal to `expected`, and returns whether it did. Pass null as
+ * `expected` to require that the key does not exist.
  *
  * ```ts
  * const isMine = await kv.compareAndSet('owner', null, 'anna');
  * ```
  *
- * A value that changed and came back is equal: put a counter into it where that matters. Rejects as `set` does.
+ * The comparison cannot detect a value that changed and then changed back. If that matters, include a counter in the
+ * value. Failures are the same as for `set`.
  */
 async function compareAndSet(
   key: unknown,
@@ -105,9 +112,9 @@ async function compareAndSet(
   options: WriteOptions = {},
 ): Promise<boolean> {
   const of = 'kv.compareAndSet';
-  // nothing is ever undefined: whoever means a key that is not there says null
+  // A stored value is never undefined, so the comparison could never succeed. A missing key is null.
   if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
-  // as they are now: the caller may change them while this waits
+  // Copy both values, because the caller may mutate them while the operation is in flight.
   const [before, after] = [expected, value].map((one) => one && decodeValue(accepted(of, encodeValue(one))));
   const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new Anew(after) : AS_IT_IS);
   const changed = await changeRegister(of, key, fn, options);
@@ -115,7 +122,7 @@ async function compareAndSet(
 }
 
 /**
- * Ends a register. Resolves to whether there was one. Rejects as `set` does.
+ * Deletes a key and returns whether it existed. Failures are the same as for `set`.
  *
  * ```ts
  * await kv.delete('session');
@@ -129,15 +136,15 @@ async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): 
 }
 
 /**
- * Gives a register other lifetimes, none where none are given, and leaves its value. Resolves to whether there is such
- * a register. Rejects as `set` does.
+ * Replaces the lifetimes of a key without changing its value, and returns whether the key exists. Without a lifetime in
+ * the options, the key becomes permanent.
  *
  * ```ts
- * await kv.touch('session', { until: PaxosKV.now() + 60_000 });
+ * await kv.touch('session', { ttlMs: 60_000 });
  * ```
  *
- * What the register hung on before does not end it any more, not even when that had ended and the members were about to
- * agree on it.
+ * After `touch` returns true, the previous lifetimes can no longer delete the key, even if one had just ended. Failures
+ * are the same as for `set`.
  */
 async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean> {
   const read = writeOptions('kv.touch', options);
@@ -148,7 +155,60 @@ async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean>
   );
 }
 
-/** Whether a write was done; it may have been overwritten since. */
+/**
+ * Iterates over the keys of a bucket and their values, in no particular order. `prefix` is the beginning of a string
+ * key, or the first elements of an array or tuple key.
+ *
+ * ```ts
+ * for await (const { key, value } of kv.list({ prefix: 'session:', limit: 100 })) console.log(key, value);
+ * ```
+ *
+ * Each value is read as by `get`, but the listing is not a snapshot. A key that exists during the whole iteration
+ * appears exactly once, and a key that is created or deleted meanwhile may or may not appear. The iteration throws
+ * `no_quorum` or `timeout` if a majority of the voters cannot be reached.
+ */
+function list<T = unknown>(options: ScanOptions = {}): AsyncGenerator<KvEntry<T>, void> {
+  const { bucket, limit } = accepted('kv.list', readScanOptions(options));
+  const { signal } = options;
+  // The scan has no limit, because keys that are deleted before they are read must not count.
+  const keys = PaxosKV.scan({ ...options, limit: Infinity });
+  // The scan uses the node of this call. The reads must use the same node, wherever the iterator is consumed.
+  const read = AsyncResource.bind(async (key: unknown) => ({
+    key,
+    value: await get<T>(key, signal === undefined ? { bucket } : { bucket, signal }),
+  }));
+  return readEntries(keys, read, limit, signal);
+}
+
+async function* readEntries<T>(
+  keys: AsyncIterator<unknown>,
+  read: (key: unknown) => Promise<KvEntry<T | null>>,
+  limit: number,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KvEntry<T>, void> {
+  for (let left = limit; left > 0;) {
+    const batch = await take(keys, Math.min(left, LIST_READS_MAX));
+    if (batch.length === 0) return;
+    for (const { key, value } of await Promise.all(batch.map((one) => read(one)))) {
+      if (signal?.aborted === true) throw aborted('not-applied');
+      if (value === null) continue;
+      left -= 1;
+      yield { key, value };
+    }
+  }
+}
+
+async function take(keys: AsyncIterator<unknown>, count: number): Promise<unknown[]> {
+  const taken: unknown[] = [];
+  while (taken.length < count) {
+    const next = await keys.next();
+    if (next.done === true) break;
+    taken.push(next.value);
+  }
+  return taken;
+}
+
+/** Converts the outcome of a write to whether it was applied. The value may have been overwritten since. */
 function writtenUnder(guard: Guard | null): Style<boolean> {
   return plain((outcome: Done): boolean => {
     const result = outcome.result as Written;
@@ -158,6 +218,16 @@ function writtenUnder(guard: Guard | null): Style<boolean> {
   });
 }
 
+/**
+ * The replicated key-value store. Its functions resolve to the plain value, or reject with a `StoreError` that has a
+ * `code` and an `outcome`. A missing key reads as null.
+ *
+ * Writes accept lifetimes, which delete the key automatically: after `ttlMs`, when the process `pid` exits, or when
+ * `node` goes down. Lifetimes in a write replace all previous lifetimes of the key.
+ *
+ * Writes also accept `holding`, a lock that fences the write. The write rejects with `lock_lost` if that lock is no
+ * longer held, and with `fenced` if a later holder has already written the key. In both cases nothing is written.
+ */
 export const kv: {
   readonly get: typeof get;
   readonly set: typeof set;
@@ -165,4 +235,6 @@ export const kv: {
   readonly compareAndSet: typeof compareAndSet;
   readonly delete: typeof remove;
   readonly touch: typeof touch;
-} = { get, set, update, compareAndSet, delete: remove, touch };
+  readonly list: typeof list;
+  readonly watch: typeof watch;
+} = { get, set, update, compareAndSet, delete: remove, touch, list, watch };

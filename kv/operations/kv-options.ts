@@ -49,9 +49,11 @@ export interface WatchOptions {
   readonly eventsMax?: number;
 }
 
-/** What a key's life hangs on; whichever ends first ends the key. */
+/** Conditions that delete a key automatically. The first one that occurs deletes it. */
 export interface Lifetimes {
-  /** The key goes when that process ends. */
+  /** Time to live: the key expires this many milliseconds after the call. It cannot be combined with `until`. */
+  readonly ttlMs?: number;
+  /** The key is deleted when this process exits. */
   readonly pid?: Pid;
   /**
    * The key goes when that node goes down or disconnects. Another node is asked first which run of it is meant. If it
@@ -114,7 +116,7 @@ const OF_KEYS: ReadonlySet<string> = new Set([...OF_SCAN, 'timeoutMs', 'strict']
 const OF_WATCH: ReadonlySet<string> = new Set(['bucket', 'signal', 'eventsMax']);
 const OF_REGISTER: ReadonlySet<string> = new Set(COMMON);
 const OF_HOLDING: ReadonlySet<string> = new Set([...COMMON, 'holding']);
-const OF_PUT: ReadonlySet<string> = new Set([...OF_HOLDING, 'pid', 'node', 'key', 'until']);
+const OF_PUT: ReadonlySet<string> = new Set([...OF_HOLDING, 'pid', 'node', 'key', 'ttlMs', 'until']);
 
 export function readGetOptions(options: GetOptions): Checked<ReadOptions> {
   return readCommon(options, OF_GET);
@@ -187,23 +189,14 @@ export function readKeysOptions(options: KeysOptions): Checked<ReadListing> {
 export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   const common = readCommon(options, OF_PUT);
   if (!common.ok) return common;
-  const { pid, node, key, until, holding } = options;
+  const { pid, node, key, holding } = options;
   if (pid !== undefined && !isPid(pid)) return invalid('options.pid', 'pid must be a pid');
   const nodeName = isAtom(node) ? node.name : node;
   // a node that cannot be there has ended at once, and the key with it
   if (nodeName !== undefined && !(isName(nodeName) && nodeName.includes('@')))
     return invalid('options.node', 'node must be the whole name of a node, as n1@127.0.0.1, of at most 255 characters');
-  if (until !== undefined && (typeof until !== 'number' || !Number.isFinite(until))) {
-    return invalid('options.until', UNTIL_RULE);
-  }
-  if (until !== undefined && until < presentEnv().systemTime() - TWO_YEARS_MS) {
-    const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
-    const hint =
-      until < TWO_YEARS_MS ? 'is it a duration, or is it in seconds?' : 'what has ended so long ago is not stored';
-    return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: ${hint}`);
-  }
-  if (until !== undefined && until > LAST_DATE_MS)
-    return invalid('options.until', `${UNTIL_RULE}; no date is as late as ${until}`);
+  const until = readExpiry(options);
+  if (!until.ok) return until;
   const otherKey = key === undefined ? null : encodeKey(key);
   if (otherKey !== null && !otherKey.ok) return invalid(`options.${otherKey.path}`, otherKey.message);
   const guard = readHolding(holding);
@@ -213,9 +206,32 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
     pid: pid ?? null,
     node: nodeName ?? null,
     otherKey: otherKey?.value ?? null,
-    until: until ?? null,
+    until: until.value,
   };
   return { ok: true, value: { ...common.value, ...lifetimes } };
+}
+
+/** The system time at which the key expires, from `ttlMs` or `until`. It is null if the key does not expire. */
+function readExpiry({ ttlMs, until }: Lifetimes): Checked<number | null> {
+  if (ttlMs === undefined) return until === undefined ? { ok: true, value: null } : readUntil(until);
+  if (until !== undefined) return invalid('options.ttlMs', 'ttlMs and until cannot be combined');
+  const expiry = typeof ttlMs === 'number' && ttlMs > 0 ? presentEnv().systemTime() + Math.ceil(ttlMs) : Infinity;
+  if (expiry > LAST_DATE_MS) return invalid('options.ttlMs', 'ttlMs must be a positive, finite number of milliseconds');
+  return { ok: true, value: expiry };
+}
+
+function readUntil(until: number): Checked<number> {
+  if (!Number.isFinite(until)) {
+    return invalid('options.until', UNTIL_RULE);
+  }
+  if (until < presentEnv().systemTime() - TWO_YEARS_MS) {
+    const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
+    const hint =
+      until < TWO_YEARS_MS ? 'is it a duration, or is it in seconds?' : 'what has ended so long ago is not stored';
+    return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: ${hint}`);
+  }
+  if (until > LAST_DATE_MS) return invalid('options.until', `${UNTIL_RULE}; no date is as late as ${until}`);
+  return { ok: true, value: until };
 }
 
 function readCommon(options: CommonOptions, known: ReadonlySet<string>): Checked<ReadOptions> {

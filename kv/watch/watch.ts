@@ -11,26 +11,24 @@ import type { WatchPlan } from './subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
 
 /**
- * The values of a key, or with `{ prefix }` of all keys that begin so, as an async iterator: at first what is there,
- * then every change that is chosen, per key in the order in which they were made. What may be missing is told by a
- * `gap`, never hidden.
- *
- * A prefix is a string (of keys that are strings), or an array or a tuple of the first elements (of keys that are
- * arrays, or tuples). A key that is itself an object with the single field `prefix` or `key` is watched as `{ key:
- * thatKey }`.
- *
- * It waits for a quorum when there is none; without one nothing is told. A change is told some milliseconds after it
- * was chosen; when the hint of that was lost, seconds after it. It ends (`done`) with `return()`, a `break` out of the
- * loop, `signal`, or the end of the calling process or of the bucket on this node; begun and left alone, it goes on. It
- * may outlast a bucket that is back within seconds, with a gap: watch again only when it has ended. A reader that does
- * not keep up finds a gap (`overflow`) after `eventsMax` events or 64 MiB, and costs no more memory than twice that.
- *
- * The first `next()` rejects with `invalid_value` or `no_node`; with `no_bucket` when this node does not run the
- * bucket. A function in the place of the options throws at once.
+ * Watches a key, or with `{ prefix }` all keys with that prefix. The iterator first yields the current values and then
+ * every change, in order for each key. If changes may have been missed, it yields a `gap` event and then the current
+ * values.
  *
  * ```ts
- * for await (const event of PaxosKV.watch('visits')) if (event.kind === 'value') console.log(event.value);
+ * for await (const event of kv.watch('visits')) if (event.kind === 'value') console.log(event.value);
  * ```
+ *
+ * A prefix is the beginning of a string key, or the first elements of an array or tuple key. To watch a key that is
+ * itself an object with the single field `prefix` or `key`, pass `{ key: thatKey }`.
+ *
+ * A change normally arrives within milliseconds, or within seconds if its notification was lost. Without a quorum the
+ * watch waits. A reader that falls behind by `eventsMax` events or 64 MiB receives a gap with the reason `overflow`.
+ *
+ * The watch ends on `break` or `return()`, when `signal` aborts, when the calling process exits, or when the bucket
+ * stops on this node. It may survive a quick restart of the bucket, so watch again only after it has ended.
+ *
+ * The first `next()` rejects with `invalid_value`, `no_node` or `no_bucket`.
  */
 export function watch<T = unknown>(
   what: unknown,
