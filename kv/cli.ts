@@ -4,7 +4,8 @@
  * go to stdout, everything else to stderr; a foreseeable failure is one line that names the remedy.
  */
 import { createRequire } from 'node:module';
-import { hasCode, realEnv } from '../runtime/index.ts';
+import { hasCode } from '../runtime/index.ts';
+import { realEnv } from '../runtime/internal.ts';
 import { endWith, EXIT_CODES } from './cli/exit-codes.ts';
 import { runNodeCommand } from './cli/node-command.ts';
 import { parseCommand } from './cli/options.ts';

@@ -1,15 +1,6 @@
 /**
- * The store: keys that a cluster of nodes agrees on, with Paxos per key and no leader. Write-once keys (`PaxosKV`),
- * their versions (`Versions`), and registers that change (`kv`, `CASPaxos`).
- *
- * What is promised: a put answers what the cluster chose, which is the first value; everybody gets that same value
- * until a lifetime of the key ends; an erased key never comes back as it was; with q = floor(N/2) + 1 members connected
- * operations go on, with fewer they are refused, and never two answers. A change of a register is made once or not at
- * all, and nobody writes between what it saw and what it wrote. What is not: data survives only while a quorum of
- * members does, or their disks; `pid:`, `node:`, `key:` and `until:` end a key when a majority observed the end, a
- * little later than it was; nothing across keys.
- *
- * Voters keep the keys on disk, and `Cluster` adds, removes and replaces them. See docs/guarantees.md.
+ * `quorate`: the replicated key-value store, locks, leader election, cron jobs and singleton actors. docs/api.md lists
+ * the exports, and docs/guarantees.md describes their behavior under failure.
  */
 export type { ChangeFunction } from './operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
@@ -25,7 +16,6 @@ export type { BucketStatus, ClusterStatus, ConfigStatus, MemberStatus } from './
 export type { ClusterOptions } from './membership/options.ts';
 export type { RequestOptions } from './membership/ask.ts';
 export type { Condition } from './membership/log-messages.ts';
-export { resetDataDirectories } from './storage/data-directory.ts';
 export { defaultDataDir } from './storage/default-directory.ts';
 export type { ReplicaStatus, StatusResult } from './keys/instance-status.ts';
 export { StateError, StoreError } from './errors.ts';
@@ -75,9 +65,6 @@ export { kv, type KvEntry } from './keys/kv.ts';
 export type { Failed, Found, GetResult, KeysResult, NotFound, PutResult, Refused } from './operations/results.ts';
 export type { ObserverPage } from './observe/observe.ts';
 export type { ObserveOptions } from './observe/options.ts';
-export { PaxosRoles } from './roles/index.ts';
-export type { Chosen, InstanceStatus, NotEnough, Phase1Result, Phase2Result } from './roles/roles.ts';
-export type { AcceptorAddress, ServedAcceptor } from './roles/servers.ts';
 export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';

@@ -2,7 +2,7 @@
  * Keys and values as the store holds them: both as encoded terms, one character per byte. A value is encoded once, by
  * its caller's thread, travels and lies as that, and is decoded by who reads it.
  */
-import { hasCode, type NotSendableError } from '../runtime/index.ts';
+import { hasCode } from '../runtime/index.ts';
 import {
   canBeName,
   canonicalKey,
@@ -12,6 +12,7 @@ import {
   termToText,
   textToTerm,
   TOO_LARGE,
+  type NotSendableError,
 } from '../runtime/internal.ts';
 import { StoreError } from './errors.ts';
 

@@ -29,8 +29,7 @@ export {
   whereis,
 } from './node/api.ts';
 export { self } from './node/default.ts';
-export { currentSelf } from './process/context.ts';
-export { ProcessError, ProcessExit } from './process/exit.ts';
+export { ProcessExit } from './process/exit.ts';
 export { Down, ExitMessage, isDown, isExit, isNodeDown } from './process/message.ts';
 export type {
   AliasMode,
@@ -57,14 +56,11 @@ export type {
 export type { ModuleTable, PlacedFunction } from './process/spawn/load-function.ts';
 export { Atom, atom, isAtom, type AtomOf } from './term/atom.ts';
 export { Exit } from './term/exit-reason.ts';
-export { BitString, ExportFun, float, Float, Fun, ImproperList, isStruct, Port, struct } from './term/opaque.ts';
-export { isPid, Pid, samePid } from './term/pid.ts';
-export { isRef, Ref, sameRef } from './term/ref.ts';
+export { isPid, Pid } from './term/pid.ts';
+export { isRef, Ref } from './term/ref.ts';
 export { isTagged, isTuple, tuple, Tuple, type TupleOf } from './term/tuple.ts';
-export { copyTerm } from './term/copy.ts';
-export { describeTerm } from './term/describe.ts';
 export { errorOf } from './term/explain.ts';
-export { BadArgumentError, hasCode, NotSendableError, QuorateError, WireError } from './errors.ts';
+export { hasCode, QuorateError } from './errors.ts';
 export type { QuorateErrorOptions } from './errors.ts';
 export type { OffloadOptions } from './node/offloading.ts';
 export { crashChannel, distChannel, longScheduleChannel, supervisorChannel, traceChannel } from './channels.ts';
@@ -76,7 +72,7 @@ export type {
   SupervisorReport,
   TraceReport,
 } from './channels.ts';
-export { realEnv, type Env, type TimerHandle } from './env.ts';
+export type { Env, TimerHandle } from './env.ts';
 export type { Folder, ReadableFile, WritableFile } from './files.ts';
 export type { ResolveNode } from './dist/node-directory.ts';
 export type { ErrorDetails } from './errors.ts';

@@ -1,19 +1,22 @@
 /**
  * Everything that supervisors/ and kv/ use from the runtime beyond its public API. Those layers import public names
- * from index.ts and all other names from this file, which test/tooling/tidy.ts enforces. The package does not export
- * this file.
+ * from index.ts or erlang/index.ts and all other names from this file, which test/tooling/tidy.ts enforces. The package
+ * does not export this file.
  */
 
 // Environment, errors, logging and general utilities
 export { logChannel, subscribe, subscribeToLog } from './channels.ts';
 export { describeCopies } from './copies.ts';
-export { afterTurn, refuseNextTurn, repeat, sleep } from './env.ts';
+export { afterTurn, realEnv, refuseNextTurn, repeat, sleep } from './env.ts';
 export {
+  BadArgumentError,
   errorFactory,
   messageOf,
+  NotSendableError,
   renderError,
   runtimeError,
   stringOf,
+  WireError,
   type ConditionWithCode,
   type ErrorFactory,
   type ErrorFields,
@@ -35,16 +38,17 @@ export { SteadyMap } from './steady-map.ts';
 
 // Terms: the values that processes can send
 export { ATOM_CHARACTERS_MAX, canBeName, nameAtom } from './term/atom.ts';
-export { copyInner, isSendable } from './term/copy.ts';
+export { copyInner, copyTerm, isSendable } from './term/copy.ts';
 export { describeValue, textOf } from './term/describe-value.ts';
-export { showSafely } from './term/describe.ts';
+export { describeTerm, showSafely } from './term/describe.ts';
 export { equalTerms } from './term/equal.ts';
 export { givenReason, mayBeThreadEnd } from './term/exit-reason.ts';
 export { addExplanation, explainReason, nameOf, type Explained, type Explanation } from './term/explain.ts';
 export { isPlain, kindOf } from './term/kind.ts';
 export { HASHED_CHARACTERS_MAX, shortened, termKey } from './term/map-keys.ts';
 export { NodeLocal } from './term/node-local.ts';
-export { makePid, nobodyOf, pidCount, pidThread } from './term/pid.ts';
+export { makePid, nobodyOf, pidCount, pidThread, samePid } from './term/pid.ts';
+export { sameRef } from './term/ref.ts';
 export { assertSendable } from './term/sendable.ts';
 export { tuple2, tuple3, tupleOf } from './term/tuple.ts';
 
@@ -86,9 +90,9 @@ export {
   hasFields,
   type OptionNames,
 } from './process/assert-options.ts';
-export { isThenable, runAs, runOutside } from './process/context.ts';
+export { currentSelf, isThenable, runAs, runOutside } from './process/context.ts';
 export { isCleanExit, type ServerFace } from './process/crash.ts';
-export { createDeadError, reasonOf } from './process/exit.ts';
+export { createDeadError, ProcessError, reasonOf } from './process/exit.ts';
 export { assertAlive, givingWay, hurryTo, innerOf } from './process/internal-self.ts';
 export {
   aliasOf,

@@ -11,7 +11,6 @@ export { Agent, type AgentFunction, type AgentPid, type AgentRef } from './serve
 export { Application, type ApplicationEnd, type ApplicationOptions } from './application/application.ts';
 export type { ApplicationSpec } from './application/application.ts';
 export type { BehaviourClass, CallOptions } from './server/behaviour.ts';
-export { callServer, castServer, replyTo } from './server/call.ts';
 export type { CallerOptions } from './start/caller.ts';
 export type {
   AutoShutdown,
@@ -52,14 +51,13 @@ export type {
   ServerRef,
 } from './server/gen-server-types.ts';
 export type { ModuleStart } from './start/load.ts';
-export { setGlobalRegistry } from './start/names.ts';
 export type { DirectRef, GlobalName, NameRegistry, ServerName, ViaName } from './start/names.ts';
 export { Pg, type PgOptions } from './registry/pg.ts';
-export { Registry, registryNames, type RegistryRef } from './registry/registry.ts';
+export { Registry, type RegistryRef } from './registry/registry.ts';
 export type { RegistryEntry, RegistryOptions } from './registry/registry-server.ts';
-export { abcastFrom, checkResponse, multiCallFrom, RequestCollection } from './server/request.ts';
+export { checkResponse, RequestCollection } from './server/request.ts';
 export type { MultiCallResult, RequestId, Response } from './server/request.ts';
-export { startable, startClass } from './start/start-class.ts';
+export { startable } from './start/start-class.ts';
 export type { Monitored, RunnableClass } from './start/start-class.ts';
 export type { AwaitStartOptions, StartOptions, StartResult } from './start/start.ts';
 export { GenStateMachine, type MachineClass, type StateFunctions } from './state-machine/state-machine.ts';

@@ -3,7 +3,8 @@
  * hundred at once.
  */
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
-import { atom, LocalNode, realEnv, tuple } from '../../runtime/index.ts';
+import { atom, LocalNode, tuple } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { GenServer, type ServerRef } from '../../supervisors/index.ts';
 import { missingBeam, runErlang } from '../beam.ts';

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
-import { realEnv } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
 import { createFolder } from '../load/folder.ts';

@@ -7,7 +7,8 @@ import { PartQueue } from '../../runtime/dist/part-queue.ts';
 import { atom, isDown, register, unregister, type Pid, type Self } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { CountingServer } from '../load/counting-server.ts';
-import { callServer, Pg, Registry, Supervisor, Task } from '../../supervisors/index.ts';
+import { Pg, Registry, Supervisor, Task } from '../../supervisors/index.ts';
+import { callServer } from '../../supervisors/server/call.ts';
 
 export interface Structure {
   /** The smaller number of things; the larger is twice that. */

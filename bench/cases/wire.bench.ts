@@ -1,7 +1,8 @@
 /** Two nodes in two OS processes on loopback: a message there and back, a flood one way, calls of a hundred callers. */
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
-import { atom, LocalNode, realEnv, tuple, type Self } from '../../runtime/index.ts';
+import { atom, LocalNode, tuple, type Self } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { GenServer } from '../../supervisors/index.ts';
 import { missingBeam, runErlang } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';

@@ -3,7 +3,8 @@
  */
 import { join } from 'node:path';
 import { nameAtom } from '../../runtime/term/atom.ts';
-import { realEnv, tuple } from '../../runtime/index.ts';
+import { tuple } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';

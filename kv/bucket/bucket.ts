@@ -3,19 +3,11 @@
  * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
  * all voters. A durable bucket keeps them until `Bucket.destroy`.
  */
-import {
-  BadArgumentError,
-  isAtom,
-  QuorateError,
-  type Atom,
-  type Env,
-  type Pid,
-  type Placement,
-  type Self,
-} from '../../runtime/index.ts';
+import { isAtom, QuorateError, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
 import {
   assertFlags,
   assertKnown,
+  BadArgumentError,
   describeCopies,
   describeValue,
   nameAtom,

@@ -1,5 +1,5 @@
 /** Commands that ask the cluster service of a running node: `status`, `resize`, `replace`, `force-reset`. */
-import { realEnv } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import type { ClusterRequest } from '../membership/state.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { atAnyMember, demand, findPartitions, startAsking, statusAt, type Asking } from './asking.ts';

@@ -2,16 +2,17 @@
  * How commands reach a running cluster: they start a hidden node, which connects to the first node that answers.
  */
 import { hostname } from 'node:os';
+import { hasCode, LocalNode, QuorateError, type Atom, type ResolveNode, type TupleOf } from '../../runtime/index.ts';
 import {
-  hasCode,
-  LocalNode,
-  QuorateError,
+  createEpmd,
+  hostOf,
+  isHeldUp,
+  nameAtom,
   realEnv,
-  type Atom,
-  type ResolveNode,
-  type TupleOf,
-} from '../../runtime/index.ts';
-import { createEpmd, hostOf, isHeldUp, nameAtom, runProcess, tcpTransport, tuple2 } from '../../runtime/internal.ts';
+  runProcess,
+  tcpTransport,
+  tuple2,
+} from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
 import type { ClusterRequest } from '../membership/state.ts';

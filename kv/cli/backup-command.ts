@@ -1,5 +1,5 @@
 /** `quorate backup` and `quorate restore`. Both join the cluster as a non-voting node that runs all of its buckets. */
-import { realEnv } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { openBackup, writeBackup, type BackupEntry } from '../backup/file.ts';
 import { readBucket, TIMEOUT_MS } from '../backup/read-store.ts';
 import { restoreBackup } from '../backup/restore.ts';

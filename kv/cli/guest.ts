@@ -2,10 +2,10 @@
  * A command that uses locks joins the cluster as a guest: a non-voting node that never becomes a voter. It talks to
  * all members, so its locks do not depend on the node that it contacted first.
  */
-import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
+import { hasCode, type LocalNode } from '../../runtime/index.ts';
 import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
-import { runProcess, sleep } from '../../runtime/internal.ts';
+import { realEnv, runProcess, sleep } from '../../runtime/internal.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { LOCK_BUCKET } from '../locks/messages.ts';
 import { checkLockTimes, type LockTimes } from '../locks/times.ts';

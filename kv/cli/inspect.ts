@@ -3,8 +3,8 @@
  * They ask; nothing is stopped. A supervisor that is busy for longer than a second is shown without its children.
  */
 import type { LocalNode, ProcessInfo } from '../../runtime/index.ts';
-import { pidThread, plainText } from '../../runtime/internal.ts';
-import { BadArgumentError, describeTerm, isPid, type Pid } from '../../runtime/index.ts';
+import { BadArgumentError, describeTerm, pidThread, plainText } from '../../runtime/internal.ts';
+import { isPid, type Pid } from '../../runtime/index.ts';
 import { getStatus, Supervisor, type ChildInfo } from '../../supervisors/index.ts';
 
 const PATIENCE_MS = 1000;

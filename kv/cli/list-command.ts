@@ -1,6 +1,6 @@
 /** `quorate locks` and `quorate singletons`: who has them and who waits; and the way to take one away. */
-import { hasCode, realEnv } from '../../runtime/index.ts';
-import { describeValue, sleep } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
+import { describeValue, realEnv, sleep } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import type { LockStatus, LockTicket } from '../locks/list-locks.ts';
 import { Paxtor } from '../locks/paxtor.ts';

@@ -3,15 +3,17 @@
  * process in which typed code runs.
  */
 import { join } from 'node:path';
-import { BLOCKED_HERE, createEpmd, logLine, tcpTransport } from '../../runtime/internal.ts';
+import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport } from '../../runtime/internal.ts';
 import * as runtime from '../../runtime/index.ts';
-import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
+import { hasCode, type LocalNode } from '../../runtime/index.ts';
+import * as erlang from '../../runtime/erlang/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
 import * as store from '../index.ts';
 import { checkClusterOptions } from '../membership/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
 import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
+import { PaxosRoles } from '../roles/index.ts';
 import { CommandError, exitOf } from './exit-codes.ts';
 import { givenCookie, keepCookie } from './cookie.ts';
 import { nodeDirectory, openDataDirectory, dataDirectory } from './local-state.ts';
@@ -57,8 +59,10 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
   const { put, get, pid, keys } = store.PaxosKV;
   const bindings = {
     ...runtime,
+    ...erlang,
     ...supervisors,
     ...store,
+    PaxosRoles,
     put,
     get,
     pid,

@@ -2,7 +2,8 @@
  * `quorate lock NAME -- COMMAND...`: runs a program while the lock is held, and ends as it does. When the lock is lost
  * the program is ended by the clock of this machine, before anybody else gets the lock.
  */
-import { hasCode, realEnv, type Env } from '../../runtime/index.ts';
+import { hasCode, type Env } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import type { Hold } from '../locks/hold.ts';
 import { withLock } from '../locks/paxtor.ts';
 import type { LockTimes } from '../locks/times.ts';

@@ -5,12 +5,12 @@
 import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
 import { PassThrough, type Readable } from 'node:stream';
-import { realEnv } from '../../runtime/index.ts';
 import {
   describeValue,
   formatLine,
   logLine,
   plainLines,
+  realEnv,
   stringOf,
   writeOrLose,
   type LogLine,

@@ -2,7 +2,7 @@
  * `quorate schedules`: when they come next and what became of the last ticks; and running one now, pausing it, going
  * on.
  */
-import { realEnv } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import { cron, tellIfUntaken } from '../coordination/cron/cron.ts';
 import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../coordination/cron/status.ts';

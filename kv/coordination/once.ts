@@ -1,6 +1,6 @@
 /** Work that is done once in the whole cluster, and whose result everybody gets. */
-import { describeValue, nameAtom, runningScheduler, tuple2 } from '../../runtime/internal.ts';
-import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
+import { copyTerm, currentSelf, describeValue, nameAtom, runningScheduler, tuple2 } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { accepted, encodeValue, encodeKey, invalid } from '../key.ts';
 import type { Hold } from '../locks/hold.ts';

@@ -7,8 +7,8 @@
  * key)`: a version is announced there before it is written, so that no written one is unknown, and later announcements
  * say which are known to be written. A writer that ended in between leaves a hole, which `latest` skips.
  */
-import { describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
-import { copyTerm, isTagged, tuple, type Atom } from '../../runtime/index.ts';
+import { copyTerm, describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
+import { isTagged, tuple, type Atom } from '../../runtime/index.ts';
 import { CASPaxos, missedTurn } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
 import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';

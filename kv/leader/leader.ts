@@ -2,8 +2,8 @@
  * Election of a leader: whoever campaigns waits until nobody else leads, and says something of itself that all can
  * observe. Leading is a lock, with all that a lock promises.
  */
-import { onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
-import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
+import { copyTerm, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { aborted, StoreError } from '../errors.ts';
 import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import type { Hold, TicketHold } from '../locks/hold.ts';

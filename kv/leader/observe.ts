@@ -1,6 +1,6 @@
 /** Seeing who leads. */
-import { runningScheduler, signalOption, withAnyOf } from '../../runtime/internal.ts';
-import { copyTerm, currentSelf, hasCode } from '../../runtime/index.ts';
+import { copyTerm, currentSelf, runningScheduler, signalOption, withAnyOf } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
 import { accepted, encodeKey } from '../key.ts';
 import { type WatchOptions } from '../operations/kv-options.ts';
 import { refuseNoNode } from '../server/scheduler.ts';

@@ -2,8 +2,8 @@
  * A holder hears of the loss of its lock when its thread gets to it. One with a thread of its own may be in a loop that
  * never ends: so somebody outside of that thread sees to its end, the lock server, or its stand-in when that is gone.
  */
-import { innerOf, nameAtom, nobodyOf, type Scheduler } from '../../runtime/internal.ts';
-import { Exit, isDown, isPid, isTagged, samePid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { innerOf, nameAtom, nobodyOf, samePid, type Scheduler } from '../../runtime/internal.ts';
+import { Exit, isDown, isPid, isTagged, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { tellTrouble } from '../server/cast.ts';
 import { LOCK_STAND_IN, type AcquireCast, type WorksForCast } from './messages.ts';
 import { leastTakeoverMs, type LockTimes } from './times.ts';

@@ -3,7 +3,7 @@
  * they may need other locks for that, so these are still given. In the final one who got one meanwhile may finish
  * too, and nobody else gets any.
  */
-import { samePid } from '../../runtime/index.ts';
+import { samePid } from '../../runtime/internal.ts';
 import type { Needs } from '../bucket/context.ts';
 import { pause } from '../server/waiting.ts';
 import type { Entries } from './entries.ts';

@@ -6,9 +6,7 @@
 import { isDown, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import {
   CallError,
-  callServer,
   Next,
-  replyTo,
   type Call,
   type CallResult,
   type CastResult,
@@ -16,6 +14,7 @@ import {
   type From,
   type InitResult,
 } from '../../supervisors/index.ts';
+import { callServer, replyTo } from '../../supervisors/server/call.ts';
 import { Attachment } from '../bucket/attach.ts';
 import { readBeaten } from '../bucket/beats.ts';
 import { takePart, type BucketContext } from '../bucket/context.ts';

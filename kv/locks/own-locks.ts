@@ -1,6 +1,6 @@
 /** A process has a lock once, however often it asks for it: each call gets a hold of its own on the one ticket. */
-import { BadArgumentError, copyTerm, type Self } from '../../runtime/index.ts';
-import { innerOf, onAbort } from '../../runtime/internal.ts';
+import type { Self } from '../../runtime/index.ts';
+import { BadArgumentError, copyTerm, innerOf, onAbort } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import { accepted, encodeKey } from '../key.ts';
 import { type RegisterOptions } from '../operations/kv-options.ts';

@@ -5,8 +5,7 @@
  * from the quorum stops by its own clock before anybody else is let in; and each grant has a token that only grows, for
  * what has to hold even when a clock fails.
  */
-import { currentSelf } from '../../runtime/index.ts';
-import { innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import { currentSelf, innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import type { Hold } from './hold.ts';
 import { listLocks } from './list-locks.ts';

@@ -2,8 +2,7 @@
  * The times of locks (PROTOCOL.md, 10.9). A holder that no quorum hears stops itself before anybody else is let in,
  * whatever the clocks do within their bound.
  */
-import { BadArgumentError } from '../../runtime/index.ts';
-import { describeValue } from '../../runtime/internal.ts';
+import { BadArgumentError, describeValue } from '../../runtime/internal.ts';
 
 export interface LockTimes {
   /** How often a node with locks says that it is there. */

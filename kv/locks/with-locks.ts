@@ -1,7 +1,13 @@
 /** Code that runs while locks are held, one or several: for code outside of processes too. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { abortWith, runningScheduler, signalOption, type Scheduler } from '../../runtime/internal.ts';
-import { copyTerm, currentSelf } from '../../runtime/index.ts';
+import {
+  abortWith,
+  copyTerm,
+  currentSelf,
+  runningScheduler,
+  signalOption,
+  type Scheduler,
+} from '../../runtime/internal.ts';
 import type { StoreError } from '../errors.ts';
 import { accepted, encodeKey } from '../key.ts';
 import { KeyMap } from '../key-map.ts';

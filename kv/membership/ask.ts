@@ -1,10 +1,11 @@
 /** Sends a request to the cluster service of this node, and waits for its outcome. */
-import { Exit, QuorateError, realEnv, type Self } from '../../runtime/index.ts';
+import { Exit, QuorateError, type Self } from '../../runtime/index.ts';
 import {
   assertKnown,
   errorFactory,
   invalidArgument,
   onAbort,
+  realEnv,
   runProcess,
   withScheduler,
 } from '../../runtime/internal.ts';

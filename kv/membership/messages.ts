@@ -1,6 +1,6 @@
 /** What the cluster services of different nodes send each other, and its form on the wire. */
-import { isPid, isTuple, tuple, WireError, type Pid } from '../../runtime/index.ts';
-import { nameAtom, textOf } from '../../runtime/internal.ts';
+import { isPid, isTuple, tuple, type Pid } from '../../runtime/index.ts';
+import { nameAtom, textOf, WireError } from '../../runtime/internal.ts';
 import { isName } from '../key.ts';
 import type { Ballot, Config, Member, NodeName } from '../paxos/messages.ts';
 import { quorumSize, VOTERS_MAX } from '../paxos/quorum.ts';

@@ -12,7 +12,8 @@
  */
 import { describeValue, equalTerms, nameAtom, renderError, scheduler, sleep, tuple2 } from '../../runtime/internal.ts';
 import { Exit, isDown, isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
-import { setGlobalRegistry, type NameRegistry } from '../../supervisors/index.ts';
+import type { NameRegistry } from '../../supervisors/index.ts';
+import { setGlobalRegistry } from '../../supervisors/start/names.ts';
 import { stateOfHolder, type HolderState } from '../../supervisors/start/start.ts';
 import { StoreError } from '../errors.ts';
 import { NODE_ERRORS } from './error-messages.ts';

@@ -1,7 +1,6 @@
 /** Answers the probes of an orchestrator and the scrapes of Prometheus over HTTP. */
 import type { Server, ServerResponse } from 'node:http';
-import { listenAfterFormer } from '../../runtime/internal.ts';
-import { realEnv } from '../../runtime/index.ts';
+import { listenAfterFormer, realEnv } from '../../runtime/internal.ts';
 import { createBoundedServer, listenHttp } from '../server/http.ts';
 import type { Health } from './health.ts';
 

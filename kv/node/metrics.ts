@@ -1,7 +1,8 @@
 /** Figures of a node, as plain data. Nothing is counted for them while nobody asks. */
 import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
 import { innerOf, nameAtom, pidThread, runProcess, tuple2 } from '../../runtime/internal.ts';
-import { CallError, callServer } from '../../supervisors/index.ts';
+import { CallError } from '../../supervisors/index.ts';
+import { callServer } from '../../supervisors/server/call.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { proposerName } from '../server/bucket-names.ts';

@@ -11,7 +11,7 @@
  */
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
-import { LocalNode, realEnv, type Env } from '../../runtime/index.ts';
+import { LocalNode, type Env } from '../../runtime/index.ts';
 import {
   assertKnown,
   assertNodeOptions,
@@ -21,6 +21,7 @@ import {
   knownEvent,
   logChannel,
   logLine,
+  realEnv,
   reserveNames,
   runProcess,
   subscribeToLog,

@@ -7,7 +7,6 @@ import {
   Exit,
   hasCode,
   isDown,
-  realEnv,
   type DistReport,
   type LocalNode,
   type Pid,
@@ -16,6 +15,7 @@ import {
 import {
   explainReason,
   mayBeThreadEnd,
+  realEnv,
   repeat,
   runProcess,
   sleep,

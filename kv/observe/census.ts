@@ -9,10 +9,11 @@ import {
   nameAtom,
   pidCount,
   pidThread,
+  sameRef,
   tuple3,
   type Resident,
 } from '../../runtime/internal.ts';
-import { isTagged, sameRef, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
+import { isTagged, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import type { ObservedProcess, ProcessAnswer } from './answers.ts';
 import { sizeOf } from './size-of.ts';
 

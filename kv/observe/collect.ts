@@ -3,7 +3,8 @@
  * answer in time is shown with what it said last.
  */
 import { nameAtom, runProcess, tuple2, type Scheduler } from '../../runtime/internal.ts';
-import { CallError, callServer } from '../../supervisors/index.ts';
+import { CallError } from '../../supervisors/index.ts';
+import { callServer } from '../../supervisors/server/call.ts';
 import type { NodeFigures, ObservedNode, StoreStatus } from './answers.ts';
 import { OBSERVER, type Question } from './reporter.ts';
 

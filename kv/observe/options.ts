@@ -1,6 +1,5 @@
 /** The options of `quorate.observe`, checked before anything starts. */
-import { BadArgumentError } from '../../runtime/index.ts';
-import { assertFlags, assertHost, assertKnown, describeValue } from '../../runtime/internal.ts';
+import { assertFlags, assertHost, assertKnown, BadArgumentError, describeValue } from '../../runtime/internal.ts';
 
 export interface ObserveOptions {
   /** Default: a free one, which `url` has. */

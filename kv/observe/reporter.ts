@@ -4,7 +4,8 @@
  */
 import { innerOf, nameAtom, runProcess } from '../../runtime/internal.ts';
 import type { Atom, Pid, Self, ThreadStats } from '../../runtime/index.ts';
-import { Next, replyTo, Supervisor } from '../../supervisors/index.ts';
+import { Next, Supervisor } from '../../supervisors/index.ts';
+import { replyTo } from '../../supervisors/server/call.ts';
 import type { Call, CallResult, CastResult, From } from '../../supervisors/index.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';

@@ -4,8 +4,8 @@
  */
 import { GEN_CALL, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
-import { GenServer, replyTo } from '../../supervisors/index.ts';
-import { isRequest } from '../../supervisors/server/call.ts';
+import { GenServer } from '../../supervisors/index.ts';
+import { isRequest, replyTo } from '../../supervisors/server/call.ts';
 import { tryCall } from '../bucket/readiness.ts';
 import { markInternal } from '../server/processes.ts';
 

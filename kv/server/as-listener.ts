@@ -1,6 +1,6 @@
 /** Listeners of the application are called by processes of ours, which must not end by what ends "the caller". */
-import { currentSelf, type Self } from '../../runtime/index.ts';
-import { innerOf, runAs, type Scheduler } from '../../runtime/internal.ts';
+import type { Self } from '../../runtime/index.ts';
+import { currentSelf, innerOf, runAs, type Scheduler } from '../../runtime/internal.ts';
 import { markInternal } from './processes.ts';
 
 const listeners: WeakMap<Scheduler, Self> = new WeakMap();

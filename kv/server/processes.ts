@@ -1,6 +1,6 @@
 /** Helpers for the processes that the store runs for itself. */
-import { currentSelf, Exit, hasCode, type Self } from '../../runtime/index.ts';
-import { innerOf, onAbort, reserveNames, runProcess, withScheduler } from '../../runtime/internal.ts';
+import { Exit, hasCode, type Self } from '../../runtime/index.ts';
+import { currentSelf, innerOf, onAbort, reserveNames, runProcess, withScheduler } from '../../runtime/internal.ts';
 import { stopped } from '../errors.ts';
 
 // The store must be able to register its names even when the application has filled the name table.

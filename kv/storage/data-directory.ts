@@ -6,8 +6,8 @@
  *   buckets/        the tables (files.ts)
  */
 import { join } from 'node:path';
-import { realEnv, type Env, type Folder } from '../../runtime/index.ts';
-import { io, makeFolder, openFolder, syncFolder } from '../../runtime/internal.ts';
+import type { Env, Folder } from '../../runtime/index.ts';
+import { io, makeFolder, openFolder, realEnv, syncFolder } from '../../runtime/internal.ts';
 import { DirectoryInUse, isLockThere, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 import { storageError, unusable } from './error-messages.ts';
 import { generationOf, TableFiles } from './files.ts';
@@ -125,10 +125,6 @@ export async function inspectDataDirectory(path: string): Promise<DirectoryConte
  * Deletes the keys and the cluster membership in the data directories of stopped nodes. Other files stay. It locks all
  * of the directories first, so it deletes nothing if it rejects with `state_in_use`. It also rejects with
  * `state_unusable`.
- *
- * ```ts
- * await resetDataDirectories([defaultDataDir('n1@127.0.0.1')]);
- * ```
  */
 export async function resetDataDirectories(paths: readonly string[]): Promise<void> {
   const locks = await Promise.allSettled(paths.map(lock));

@@ -10,8 +10,8 @@
 import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { hasCode, realEnv } from '../../runtime/index.ts';
-import { io, sleep } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
+import { io, realEnv, sleep } from '../../runtime/internal.ts';
 import { randomId } from '../server/random-id.ts';
 
 const PREFIX = 'lock-';

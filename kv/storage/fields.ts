@@ -11,10 +11,11 @@ import {
   readLatin1,
   TermReader,
   TermWriter,
+  WireError,
   writeLatin1,
   type ByteWriter,
 } from '../../runtime/internal.ts';
-import { isPid, WireError, type Pid } from '../../runtime/index.ts';
+import { isPid, type Pid } from '../../runtime/index.ts';
 import { VALUE_BYTES_MAX } from '../key.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import { HISTORY_MAX, withLife } from '../paxos/change.ts';

@@ -12,8 +12,8 @@ import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers';
 import promises from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { realEnv, type Env, type TimerHandle } from '../../runtime/index.ts';
-import { presentEnv } from '../../runtime/internal.ts';
+import type { Env, TimerHandle } from '../../runtime/index.ts';
+import { presentEnv, realEnv } from '../../runtime/internal.ts';
 
 type Callback = (...args: unknown[]) => void;
 type Replace = (object: object, name: string, replacement: unknown) => void;

@@ -1,6 +1,5 @@
 /** What a test says of its cluster, checked before anything starts. */
-import { BadArgumentError } from '../../runtime/index.ts';
-import { assertKnown, describeValue } from '../../runtime/internal.ts';
+import { assertKnown, BadArgumentError, describeValue } from '../../runtime/internal.ts';
 import { assertQuorateOptions, type QuorateOptions } from '../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
 

@@ -1,6 +1,5 @@
 /** A test in a simulated cluster, once or with many seeds, that says how to run again what went wrong. */
-import { BadArgumentError } from '../../runtime/index.ts';
-import { assertOptions } from '../../runtime/internal.ts';
+import { assertOptions, BadArgumentError } from '../../runtime/internal.ts';
 import { assertWhole, SEED_MAX, type TestClusterOptions } from './options.ts';
 import { explained } from './story.ts';
 import { TestCluster } from './test-cluster.ts';

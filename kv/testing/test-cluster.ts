@@ -2,8 +2,8 @@
  * A cluster of real nodes in the process of a test, under virtual time: minutes pass in milliseconds, and a seed
  * decides everything that is left to chance, so that what was found once is found again.
  */
-import { BadArgumentError, Exit, QuorateError, type Env } from '../../runtime/index.ts';
-import { assertKnown, isThenable } from '../../runtime/internal.ts';
+import { Exit, QuorateError, type Env } from '../../runtime/index.ts';
+import { assertKnown, BadArgumentError, isThenable } from '../../runtime/internal.ts';
 import type { QuorateOptions } from '../node/quorate-options.ts';
 import { startQuorate } from '../node/quorate.ts';
 import { Clockwork, nextTurn } from './clockwork.ts';

@@ -1,5 +1,6 @@
 /** One node of a simulated cluster, as a test sees it. */
-import { BadArgumentError, hasCode, QuorateError, type Self } from '../../runtime/index.ts';
+import { hasCode, QuorateError, type Self } from '../../runtime/index.ts';
+import { BadArgumentError } from '../../runtime/internal.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { describeFunction, describeResult, shorten } from './story.ts';
 

@@ -1,6 +1,13 @@
 /** Watching keys: what is chosen for them, as it happens. */
-import { hasStopped, onAbort, presentEnv, refuseNextTurn, runningScheduler } from '../../runtime/internal.ts';
-import { currentSelf, Exit, type Self } from '../../runtime/index.ts';
+import {
+  currentSelf,
+  hasStopped,
+  onAbort,
+  presentEnv,
+  refuseNextTurn,
+  runningScheduler,
+} from '../../runtime/internal.ts';
+import { Exit, type Self } from '../../runtime/index.ts';
 import { createPrefix, type Selector } from '../server/selector.ts';
 import { StoreError } from '../errors.ts';
 import { encodeKey, type Checked } from '../key.ts';

@@ -32,13 +32,7 @@ export function keepContext<T>(fn: (self: Self) => T): (self: Self) => T {
   };
 }
 
-/**
- * The process whose code runs now, if it was started with `implicitSelf`.
- *
- * ```ts
- * const caller = currentSelf()?.pid;
- * ```
- */
+/** The process whose code runs now, if it was started with `implicitSelf`. */
 export function currentSelf(): Self | undefined {
   return storage.getStore();
 }

@@ -19,10 +19,6 @@ import { Tuple } from './tuple.ts';
 /**
  * A copy that shares nothing that can change. `root` names the value in the error's path.
  *
- * ```ts
- * const own = copyTerm({ seats: [1, 2] });
- * ```
- *
  * @throws `not_sendable`
  */
 export function copyTerm(value: unknown, root = 'message'): unknown {

@@ -12,13 +12,7 @@ const ITEMS_SHOWN_MAX = 100;
 const DECIMAL_MAX = 1n << 4096n;
 const BITS_SHOWN_MAX = 65_536;
 
-/**
- * A term as text, at most about `charactersMax` characters of it; what is cut ends in `...`.
- *
- * ```ts
- * console.log(describeTerm(message));
- * ```
- */
+/** A term as text, at most about `charactersMax` characters of it; what is cut ends in `...`. */
 export function describeTerm(value: unknown, charactersMax = 2000): string {
   return showSafely(() => describe(value, DEPTH_SHOWN_MAX), charactersMax);
 }

@@ -77,13 +77,7 @@ export function isPid(value: unknown): value is Pid {
   return value instanceof Pid && value.constructor === Pid && Object.getPrototypeOf(value) === Pid.prototype;
 }
 
-/**
- * Whether both name the same process: there may be several objects for one.
- *
- * ```ts
- * const isMine = samePid(worker, self.pid);
- * ```
- */
+/** Whether both name the same process: there may be several objects for one. */
 export function samePid(a: Pid, b: Pid): boolean {
   return a === b || (a.id === b.id && a.serial === b.serial && a.creation === b.creation && a.nodeAtom === b.nodeAtom);
 }

@@ -89,13 +89,7 @@ export function isRef(value: unknown): value is Ref {
   return value instanceof Ref && value.constructor === Ref && Object.getPrototypeOf(value) === Ref.prototype;
 }
 
-/**
- * Whether both are the same reference: there may be several objects for one.
- *
- * ```ts
- * const isAnswer = sameRef(ref, message);
- * ```
- */
+/** Whether both are the same reference: there may be several objects for one. */
 export function sameRef(a: Ref, b: Ref): boolean {
   if (a === b) return true;
   if (a.word0 !== b.word0 || a.word1 !== b.word1 || a.word2 !== b.word2) return false;

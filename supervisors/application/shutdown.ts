@@ -3,8 +3,8 @@
  */
 import { inspect } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
-import { hasCode, realEnv } from '../../runtime/index.ts';
-import { logLine, stderrLogger, writeLog } from '../../runtime/internal.ts';
+import { hasCode } from '../../runtime/index.ts';
+import { logLine, realEnv, stderrLogger, writeLog } from '../../runtime/internal.ts';
 import { APPLICATION_LOG } from '../log-messages.ts';
 
 const ECHO_MS = 1000;

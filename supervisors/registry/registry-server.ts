@@ -2,8 +2,8 @@
  * The process of a registry, and its table. Requests are lists, `['register', key, value]`; who asks is who is
  * registered.
  */
-import { assertKnown, innerOf, invalidArgument, nameAtom, tuple2 } from '../../runtime/internal.ts';
-import { Exit, isExit, isPid, samePid, tuple, type Atom, type Pid, type QuorateError } from '../../runtime/index.ts';
+import { assertKnown, innerOf, invalidArgument, nameAtom, samePid, tuple2 } from '../../runtime/internal.ts';
+import { Exit, isExit, isPid, tuple, type Atom, type Pid, type QuorateError } from '../../runtime/index.ts';
 import { otpError } from '../errors.ts';
 import { canonicalId } from '../start/canonical-id.ts';
 import { ERROR, OK } from '../atoms.ts';

@@ -14,17 +14,17 @@
  *
  * Source: Elixir 1.14, Registry.
  */
-import { definedOf, givingWay, invalidType, nameAtom, runProcess, scheduler, tuple2 } from '../../runtime/internal.ts';
 import {
   copyTerm,
-  isAtom,
-  isPid,
-  isTagged,
-  type Atom,
-  type Pid,
-  type Self,
-  type TupleOf,
-} from '../../runtime/index.ts';
+  definedOf,
+  givingWay,
+  invalidType,
+  nameAtom,
+  runProcess,
+  scheduler,
+  tuple2,
+} from '../../runtime/internal.ts';
+import { isAtom, isPid, isTagged, type Atom, type Pid, type Self, type TupleOf } from '../../runtime/index.ts';
 import { ERROR } from '../atoms.ts';
 import { callRegistry } from './call-registry.ts';
 import { CALLER_OPTIONS, type CallerOptions, inProcess, requireCaller } from '../start/caller.ts';
@@ -47,11 +47,7 @@ export type RegistryRef = string | Atom;
 /** What stands in a via name: the registry, the key, and the value that the entry gets. */
 type ViaKey = TupleOf<readonly [RegistryRef, unknown, unknown]>;
 
-/**
- * The names of all registries, as `{ via }` takes them.
- *
- * @public
- */
+/** The names of all registries, as `{ via }` takes them. */
 export const registryNames: NameRegistry = {
   name: 'Registry',
   module: import.meta.url,

@@ -15,6 +15,7 @@
  * Source: Elixir 1.14, Agent.
  */
 import {
+  copyTerm,
   definedOf,
   innerOf,
   invalidArgument,
@@ -25,7 +26,7 @@ import {
   tuple2,
 } from '../../runtime/internal.ts';
 import { otpError } from '../errors.ts';
-import { copyTerm, isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { OK } from '../atoms.ts';
 import { callServer, castServer, placeOfTarget, resolveServer } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, withCaller } from '../start/caller.ts';

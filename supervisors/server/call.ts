@@ -7,14 +7,11 @@
  * {gen_server, call, Args}}`.
  */
 import {
-  copyTerm,
   Exit,
-  ImproperList,
   isAtom,
   isPid,
   isTagged,
   isTuple,
-  samePid,
   type Atom,
   type Env,
   type Pid,
@@ -23,8 +20,10 @@ import {
   type Self,
   type Tuple,
 } from '../../runtime/index.ts';
+import { ImproperList } from '../../runtime/erlang/index.ts';
 import {
   aliasOf,
+  copyTerm,
   explainReason,
   follower,
   givingWay,
@@ -37,6 +36,7 @@ import {
   nameOf,
   OF_REQUEST,
   pidThread,
+  samePid,
   textOf,
   tuple2,
   tuple3,
@@ -79,10 +79,6 @@ export interface CalledFunction {
 /**
  * Calls `server` from the process `self` and resolves to its reply. `timeoutMs` undefined: 5000, and the exit reason
  * has no timeout in it.
- *
- * ```ts
- * const count = await callServer(self, 'counter', 'get', 1000);
- * ```
  *
  * @throws CallError (rejects): `noproc`, `timeout`, `noconnection`, `calling_self`, `exit`
  */
@@ -364,10 +360,6 @@ export function describeServer(server: ServerRef): string {
 /**
  * Sends `{'$gen_cast', Msg}`. Never fails for want of a receiver. What is sent may be lost with the receiver or its
  * node.
- *
- * ```ts
- * castServer(self, 'counter', 'reset');
- * ```
  */
 export function castServer(self: Self, server: ServerRef, message: unknown): void {
   if (isKeptName(server)) return sendToKept(self, server, tuple2(GEN_CAST, message));
@@ -379,10 +371,6 @@ export function castServer(self: Self, server: ServerRef, message: unknown): voi
 /**
  * Answers a call. `from` may come from any release of OTP: `{Pid, [alias | Ref]}`, `{Pid, [[alias | Ref] | _]}`, `{Pid,
  * Tag}`.
- *
- * ```ts
- * replyTo(self, from, 42);
- * ```
  */
 export function replyTo(self: Self, from: From, reply: unknown): void {
   const tag = from[1];

@@ -24,8 +24,8 @@
  *
  * Source: OTP 25, gen_server(3).
  */
-import { givingWay, nameAtom, type OptionNames } from '../../runtime/internal.ts';
-import { isPid, ProcessError, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { givingWay, nameAtom, ProcessError, type OptionNames } from '../../runtime/internal.ts';
+import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { Behaviour, type BehaviourClass, type CallOptions, type InstanceOf } from './behaviour.ts';
 import { callServer, resolveServer } from './call.ts';
 import {

@@ -3,8 +3,17 @@
  * and calls of one name on many nodes. Each request has its own monitor and alias, as a call has.
  */
 import { otpError } from '../errors.ts';
-import { answeredBy, innerOf, isAnswerTo, keepFollowed, Line, nameAtom, tuple2 } from '../../runtime/internal.ts';
-import { copyTerm, Exit, isDown, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
+import {
+  answeredBy,
+  copyTerm,
+  innerOf,
+  isAnswerTo,
+  keepFollowed,
+  Line,
+  nameAtom,
+  tuple2,
+} from '../../runtime/internal.ts';
+import { Exit, isDown, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
 import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
 import { abandon, receiveAnswer } from './answer.ts';
@@ -188,13 +197,7 @@ export interface MultiCallResult<Reply = unknown> {
   readonly bad: readonly string[];
 }
 
-/**
- * Calls the server of that name on each node. All are asked at once and share the time.
- *
- * ```ts
- * const { bad } = await multiCallFrom(self, [atom('n2@127.0.0.1')], atom('counter'), 'get', 1000);
- * ```
- */
+/** Calls the server of that name on each node. All are asked at once and share the time. */
 export async function multiCallFrom(
   self: Self,
   nodes: readonly Atom[],
@@ -214,13 +217,7 @@ export async function multiCallFrom(
   return { replies, bad };
 }
 
-/**
- * Casts to the server of that name on each node. Never fails for want of one.
- *
- * ```ts
- * abcastFrom(self, [atom('n2@127.0.0.1')], atom('counter'), 'reset');
- * ```
- */
+/** Casts to the server of that name on each node. Never fails for want of one. */
 export function abcastFrom(self: Self, nodes: readonly Atom[], name: Atom, message: unknown): void {
   for (const node of nodes) self.send(tuple2(name, node), tuple2(GEN_CAST, message));
 }

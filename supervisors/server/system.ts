@@ -3,8 +3,6 @@
  * OTP's `sys` module, so an Erlang node can send them too. A server answers them between its other messages.
  */
 import {
-  copyTerm,
-  describeTerm,
   Exit,
   isDown,
   isTagged,
@@ -16,6 +14,8 @@ import {
   type Self,
 } from '../../runtime/index.ts';
 import {
+  copyTerm,
+  describeTerm,
   equalTerms,
   explainReason,
   givenReason,

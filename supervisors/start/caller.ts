@@ -8,6 +8,8 @@ import {
   assertKnown,
   assertTimeout,
   copyInner,
+  copyTerm,
+  currentSelf,
   givingWay,
   innerOf,
   keepFollowed,
@@ -17,7 +19,7 @@ import {
   withScheduler,
   type OptionNames,
 } from '../../runtime/internal.ts';
-import { copyTerm, currentSelf, type Self } from '../../runtime/index.ts';
+import type { Self } from '../../runtime/index.ts';
 
 /** Every function of this folder that needs a process takes this last. */
 export interface CallerOptions {

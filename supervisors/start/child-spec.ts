@@ -4,6 +4,7 @@
  */
 import {
   definedOf,
+  describeTerm,
   hasFields,
   isSendable,
   kindOf,
@@ -12,18 +13,8 @@ import {
   tuple2,
   type OptionNames,
 } from '../../runtime/internal.ts';
-import {
-  describeTerm,
-  isAtom,
-  isStruct,
-  isTuple,
-  struct,
-  tuple,
-  type Atom,
-  type Pid,
-  type Placement,
-  type Self,
-} from '../../runtime/index.ts';
+import { isAtom, isTuple, tuple, type Atom, type Pid, type Placement, type Self } from '../../runtime/index.ts';
+import { isStruct, struct } from '../../runtime/erlang/index.ts';
 import { INFINITY } from '../atoms.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';
 import type { ModuleStart } from './load.ts';

@@ -7,7 +7,9 @@
  */
 import { otpError } from '../errors.ts';
 import {
+  copyTerm,
   createDeadError,
+  describeTerm,
   innerOf,
   invalidArgument,
   isThenable,
@@ -17,7 +19,7 @@ import {
   tuple3,
   type Scheduler,
 } from '../../runtime/internal.ts';
-import { copyTerm, describeTerm, isPid, type Atom, type Pid, type RemoteName, type Self } from '../../runtime/index.ts';
+import { isPid, type Atom, type Pid, type RemoteName, type Self } from '../../runtime/index.ts';
 import { loadExport } from './load.ts';
 import { canonicalId } from './canonical-id.ts';
 
@@ -78,10 +80,6 @@ let globalRegistry: NameRegistry = missingRegistry;
 
 /**
  * Says who keeps `{ global }` names in this thread; undefined takes it away. Returns the former one, if there was one.
- *
- * ```ts
- * const before = setGlobalRegistry(myRegistry);
- * ```
  */
 export function setGlobalRegistry(registry: NameRegistry | undefined): NameRegistry | undefined {
   const before = globalRegistry;

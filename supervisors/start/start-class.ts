@@ -36,11 +36,6 @@ export interface RunnableClass {
 /**
  * Starts an instance from the process `self`; OTP's answer, never a throw for a start that failed. A start that takes
  * longer than `timeoutMs` is killed, and answers with the reason `timeout`.
- *
- * ```ts
- * const result = await startClass(self, Counter, 0);
- * if (result.kind === 'ok') console.log(result.pid);
- * ```
  */
 export async function startClass(
   self: Self,

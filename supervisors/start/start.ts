@@ -11,6 +11,7 @@ import {
   nameAtom,
   pidThread,
   runProcess,
+  sameRef,
   tuple2,
   tuple3,
   tupleOf,
@@ -22,11 +23,8 @@ import {
   isExit,
   isPid,
   isRef,
-  isStruct,
   isTagged,
   isTuple,
-  sameRef,
-  struct,
   type Atom,
   type Pid,
   type Placement,
@@ -34,6 +32,7 @@ import {
   type Self,
   type TupleOf,
 } from '../../runtime/index.ts';
+import { isStruct, struct } from '../../runtime/erlang/index.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';

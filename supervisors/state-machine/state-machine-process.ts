@@ -7,15 +7,7 @@
  * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
  * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
  */
-import {
-  isTagged,
-  isTuple,
-  ProcessError,
-  type Atom,
-  type Ref,
-  type Self,
-  type ServerDetails,
-} from '../../runtime/index.ts';
+import { isTagged, isTuple, type Atom, type Ref, type Self, type ServerDetails } from '../../runtime/index.ts';
 import {
   assertAlive,
   equalTerms,
@@ -23,6 +15,7 @@ import {
   givingWay,
   isThenable,
   nameAtom,
+  ProcessError,
   SteadyMap,
   tuple2,
   tuple3,

@@ -23,8 +23,8 @@
  *
  * Source: OTP 25, gen_statem(3).
  */
-import { ProcessError, type Atom, type Self } from '../../runtime/index.ts';
-import { nameAtom } from '../../runtime/internal.ts';
+import type { Atom, Self } from '../../runtime/index.ts';
+import { nameAtom, ProcessError } from '../../runtime/internal.ts';
 import { GEN_CALL } from '../atoms.ts';
 import {
   Behaviour,

@@ -2,8 +2,8 @@
  * Manages children that are started on demand and identified only by pid, for `simpleOneForOne` supervisors and for
  * `DynamicSupervisor`.
  */
-import { describeTerm, isPid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
-import { equalTerms, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import { isPid, tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { describeTerm, equalTerms, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { ERROR, NOTSUP, OK, TOO_MANY_RESTARTS } from '../atoms.ts';
 import { ChildSpecError } from '../errors.ts';
 import {

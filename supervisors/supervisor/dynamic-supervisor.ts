@@ -11,8 +11,8 @@
  *
  * Source: Elixir 1.14, DynamicSupervisor.
  */
-import { definedOf, hasFields, nameAtom, tuple2 } from '../../runtime/internal.ts';
-import { describeTerm, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { definedOf, describeTerm, hasFields, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import type { Atom, Pid, Self } from '../../runtime/index.ts';
 import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
 import { BoundedChildren } from './dynamic-children.ts';
 import { inProcess, type CallerOptions } from '../start/caller.ts';

@@ -1,6 +1,6 @@
 /** A supervisor's flags: types, defaults and OTP's checks. */
-import { nameAtom, textOf, tuple2, type OptionNames } from '../../runtime/internal.ts';
-import { describeTerm, isStruct } from '../../runtime/index.ts';
+import { describeTerm, nameAtom, textOf, tuple2, type OptionNames } from '../../runtime/internal.ts';
+import { isStruct } from '../../runtime/erlang/index.ts';
 import {
   AUTO_SHUTDOWNS,
   createWords,

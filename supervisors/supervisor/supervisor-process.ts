@@ -2,8 +2,8 @@
  * The process of a supervisor: a server that traps exits and handles the requests of OTP's supervisor, such as
  * `which_children`. It replies with OTP terms, so an Erlang node can call it too. A `ChildKeeper` manages the children.
  */
-import { innerOf, nameAtom, NodeLocal, tuple2, tuple3 } from '../../runtime/internal.ts';
-import { copyTerm, Exit, isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { copyTerm, innerOf, nameAtom, NodeLocal, tuple2, tuple3 } from '../../runtime/internal.ts';
+import { Exit, isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import {
   BAD_RETURN,
   BAD_START_SPEC,

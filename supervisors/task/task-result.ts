@@ -1,5 +1,6 @@
 /** What a task gives its owner: a message `{Ref, Result}`, or the DOWN of the monitor with that reference. */
-import { isRef, isTuple, sameRef, type Pid, type Ref, type Self } from '../../runtime/index.ts';
+import { isRef, isTuple, type Pid, type Ref, type Self } from '../../runtime/index.ts';
+import { sameRef } from '../../runtime/internal.ts';
 import { DOWN } from '../atoms.ts';
 import { describeDown } from '../server/call.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';

@@ -6,6 +6,7 @@
 import { availableParallelism } from 'node:os';
 import {
   createDeadError,
+  currentSelf,
   Fifo,
   innerOf,
   invalidArgument,
@@ -18,7 +19,7 @@ import {
   tuple2,
   tuple3,
 } from '../../runtime/internal.ts';
-import { currentSelf, Exit, isDown, isTagged, type Atom, type Ref, type Self } from '../../runtime/index.ts';
+import { Exit, isDown, isTagged, type Atom, type Ref, type Self } from '../../runtime/index.ts';
 import { CallError, otpError, renderOtpError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';

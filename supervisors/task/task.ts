@@ -16,16 +16,18 @@
 import {
   assertKnown,
   assertTimeout,
+  currentSelf,
   definedOf,
   innerOf,
   invalidType,
   nameAtom,
+  samePid,
   scheduler,
   tuple2,
   tuple3,
   type OptionNames,
 } from '../../runtime/internal.ts';
-import { currentSelf, Exit, samePid, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
+import { Exit, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import { otpError, type CallError } from '../errors.ts';
 import {
   abandon,

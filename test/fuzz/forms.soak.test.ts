@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import * as Tag from '../../runtime/codec/tags.ts';
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { WireError } from '../../runtime/errors.ts';
-import { atom, float } from '../../runtime/index.ts';
+import { atom } from '../../runtime/index.ts';
+import { float } from '../../runtime/erlang/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 
 type Form = Uint8Array;

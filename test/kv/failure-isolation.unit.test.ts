@@ -7,7 +7,8 @@ import { lockKeyOf } from '../../kv/leader/proclaimed.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/coordination/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
-import { currentSelf, Exit } from '../../runtime/index.ts';
+import { Exit } from '../../runtime/index.ts';
+import { currentSelf } from '../../runtime/internal.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
 import { GenServer, Supervisor, Task } from '../../supervisors/index.ts';
 

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, LocalNode, tuple } from '../../runtime/index.ts';
 import { isOtpOption } from '../../runtime/process/spawn/spawner.ts';
-import { callServer, DynamicSupervisor, Supervisor } from '../../supervisors/index.ts';
+import { DynamicSupervisor, Supervisor } from '../../supervisors/index.ts';
+import { callServer } from '../../supervisors/server/call.ts';
 
 const BYTES = Uint8Array.of(255, 254);
 

@@ -19,7 +19,16 @@ const compiled = join(repositoryRoot, 'dist');
 /** Of URLs of modules that have no files. */
 const SCHEME = 'quorate:';
 const COPIES = 'runtime/copies.js';
-const ENTRIES = ['kv/index', 'runtime/index', 'supervisors/index', 'kv/otel/index', 'kv/testing/index', 'kv/cli'];
+const ENTRIES = [
+  'kv/index',
+  'runtime/index',
+  'supervisors/index',
+  'kv/otel/index',
+  'kv/testing/index',
+  'kv/roles/index',
+  'runtime/erlang/index',
+  'kv/cli',
+];
 /** No module of the package names these. */
 const FOR_BUNDLERS = ['runtime/node/bundled', 'runtime/node/bundled-entry'];
 

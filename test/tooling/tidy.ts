@@ -33,7 +33,7 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
 
 /** The folders of a floor from below: each may know those before it. */
 const FLOORS: Readonly<Record<string, string>> = {
-  runtime: 'io term codec transport dist process thread node',
+  runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
   kv:
     'paxos server storage membership bucket operations watch roles locks keys leader schedule singletons ' +
@@ -67,7 +67,7 @@ function importedPath(line: string, path: string): string | undefined {
 
 function checkRuntimeImport(line: string, path: string): string | undefined {
   const target = importedPath(line, path);
-  if (target === undefined || !/^runtime\/(?!(?:index|internal)\.ts$)/.test(target)) return undefined;
+  if (target === undefined || !/^runtime\/(?!(?:index|erlang\/index|internal)\.ts$)/.test(target)) return undefined;
   return `${target}: import public names from runtime/index.ts and all others from runtime/internal.ts`;
 }
 

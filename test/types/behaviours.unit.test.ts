@@ -15,7 +15,6 @@ import {
   GenStateMachine,
   Pg,
   Registry,
-  setGlobalRegistry,
   Task,
   TaskSupervisor,
   Transition,
@@ -27,6 +26,7 @@ import {
   type StepResult,
   type TaskOutcome,
 } from '../../supervisors/index.ts';
+import { setGlobalRegistry } from '../../supervisors/start/names.ts';
 
 type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
 function assertType<_T extends true>(): void {

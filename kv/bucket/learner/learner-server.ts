@@ -3,8 +3,8 @@
  * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
  * and look for themselves what is there.
  */
-import { innerOf } from '../../../runtime/internal.ts';
-import { isDown, samePid, type Down, type Pid, type Ref } from '../../../runtime/index.ts';
+import { innerOf, samePid } from '../../../runtime/internal.ts';
+import { isDown, type Down, type Pid, type Ref } from '../../../runtime/index.ts';
 import {
   Next,
   type Call,

@@ -1,5 +1,5 @@
 /** `storage: redis([...])`: the members of a bucket are Redis or Valkey servers, and nodes are their clients. */
-import { BadArgumentError } from '../../../runtime/index.ts';
+import { BadArgumentError } from '../../../runtime/internal.ts';
 import type { CallingClient, RedisClient } from './client.ts';
 
 export class RedisStorage {

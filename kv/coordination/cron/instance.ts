@@ -2,8 +2,8 @@
  * One who runs a schedule: every instance of the program has one. All know the record, and when it is time the first to
  * change it has the tick. Who runs one is watched by the others.
  */
-import { Exit, hasCode, isDown, samePid, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
-import { describeValue, equalTerms, onAbort, type Scheduler } from '../../../runtime/internal.ts';
+import { Exit, hasCode, isDown, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
+import { describeValue, equalTerms, onAbort, samePid, type Scheduler } from '../../../runtime/internal.ts';
 import { StoreError } from '../../errors.ts';
 import { LOCK_BUCKET } from '../../locks/messages.ts';
 import { PaxosKV } from '../../keys/paxos-kv.ts';

@@ -3,7 +3,8 @@
  * due, what runs, and what became of the last ones. Every function here is a change of that register, made by whichever
  * instance comes first; so a tick is given out once, and no instance is more than the others.
  */
-import { samePid, type Pid } from '../../../runtime/index.ts';
+import type { Pid } from '../../../runtime/index.ts';
+import { samePid } from '../../../runtime/internal.ts';
 import { newestTicks, tickAfter, type Timing } from './ticks.ts';
 
 export interface Plan {

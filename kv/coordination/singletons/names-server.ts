@@ -7,13 +7,13 @@ import { Exit, isDown, type Atom, type Pid, type Self } from '../../../runtime/i
 import { addTo, innerOf, nameAtom, removeFrom, tuple2 } from '../../../runtime/internal.ts';
 import {
   Next,
-  replyTo,
   Supervisor,
   type CallResult,
   type CastResult,
   type From,
   type RequestOf,
 } from '../../../supervisors/index.ts';
+import { replyTo } from '../../../supervisors/server/call.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { castTerm, castTo, CLUSTER } from '../../server/cast.ts';

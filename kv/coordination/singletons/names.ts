@@ -2,8 +2,15 @@
  * Singletons: one process of a name in the whole cluster. Who uses the name first, on any node, has the process started
  * on one of them. What runs holds the lock of its name, so there are never two.
  */
-import { afterTurn, definedOf, describeValue, runningScheduler, type Scheduler } from '../../../runtime/internal.ts';
-import { currentSelf, type Pid, type Self, type Tuple } from '../../../runtime/index.ts';
+import {
+  afterTurn,
+  currentSelf,
+  definedOf,
+  describeValue,
+  runningScheduler,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
+import type { Pid, Self, Tuple } from '../../../runtime/index.ts';
 import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../../supervisors/index.ts';
 import type {
   DynamicSupervisor,

@@ -1,7 +1,7 @@
 /** On which node a singleton is started: one that can run it, and has little to do, unless the program says which. */
 import { hasCode, type Atom, type Self } from '../../../runtime/index.ts';
 import { describeValue, innerOf, messageOf, nameAtom } from '../../../runtime/internal.ts';
-import { multiCallFrom } from '../../../supervisors/index.ts';
+import { multiCallFrom } from '../../../supervisors/server/request.ts';
 import { StoreError } from '../../errors.ts';
 import { accepted, encodeKey } from '../../key.ts';
 import { hashText } from '../../paxos/hash.ts';

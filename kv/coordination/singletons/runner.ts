@@ -14,8 +14,7 @@ import {
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { isExit, isTagged, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../../runtime/index.ts';
-import { replyTo } from '../../../supervisors/index.ts';
-import { isRequest, type RequestMessage } from '../../../supervisors/server/call.ts';
+import { isRequest, replyTo, type RequestMessage } from '../../../supervisors/server/call.ts';
 import { askToHandOver, readHandedOver, type HandedOver } from '../../../supervisors/server/hand-over.ts';
 import type { StartResult } from '../../../supervisors/start/start.ts';
 import { startChildProcess } from '../../../supervisors/supervisor/start-child.ts';

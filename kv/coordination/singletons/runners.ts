@@ -1,7 +1,8 @@
 /** Runners as others see them: whom the lock of a name knows, what they are asked, and how other nodes start them. */
-import { hasCode, isDown, isPid, samePid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf, tuple2 } from '../../../runtime/internal.ts';
-import { CallError, callServer, type ServerRef } from '../../../supervisors/index.ts';
+import { hasCode, isDown, isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, samePid, tuple2 } from '../../../runtime/internal.ts';
+import { CallError, type ServerRef } from '../../../supervisors/index.ts';
+import { callServer } from '../../../supervisors/server/call.ts';
 import { queueOf } from '../../locks/queue.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { encodedLockKeyOf, NAMES_SERVER, type SentStart, type StartRequest } from './messages.ts';

@@ -3,11 +3,10 @@
  * `Paxtor.name` too, or what its application registered in `modules`. Functions, and classes that are given functions,
  * run only in the thread that has them.
  */
-import { describeValue, isSendable, type Scheduler } from '../../../runtime/internal.ts';
+import { copyTerm, describeValue, isSendable, type Scheduler } from '../../../runtime/internal.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../../supervisors/index.ts';
 import { checkChildSpec } from '../../../supervisors/start/child-spec.ts';
 import { exportedOf, isLibraryModule, isRunnable, STARTABLE } from '../../../supervisors/start/start-class.ts';
-import { copyTerm } from '../../../runtime/index.ts';
 import { StoreError } from '../../errors.ts';
 import { accepted, encodeKey } from '../../key.ts';
 import { keptKeyOf, type SentStart } from './messages.ts';

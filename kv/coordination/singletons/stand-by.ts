@@ -1,6 +1,6 @@
 /** Singletons that always run: who waits on each node until it is its turn to run one. */
-import { innerOf } from '../../../runtime/internal.ts';
-import { Exit, isExit, isTagged, samePid, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, samePid } from '../../../runtime/internal.ts';
+import { Exit, isExit, isTagged, type Pid, type Self } from '../../../runtime/index.ts';
 import { endChild } from '../../../supervisors/supervisor/start-child.ts';
 import { StoreError } from '../../errors.ts';
 import type { TicketHold } from '../../locks/hold.ts';

@@ -4,7 +4,7 @@
  *
  * It uses open addressing with linear probing (Knuth, The Art of Computer Programming, volume 3, section 6.4).
  */
-import { realEnv } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 import { Block, type Frozen, type ReadValue, type Written } from './block.ts';
 
 /** An address is a block number and a word index. A record that is larger than a block gets a block of its own. */

@@ -3,7 +3,8 @@
  * message in its log.
  */
 import { Atom, atom, hasCode, isTuple, Pid, Ref, tuple, type LocalNode, type Self } from '../../../runtime/index.ts';
-import { CallError, callServer } from '../../../supervisors/index.ts';
+import { CallError } from '../../../supervisors/index.ts';
+import { callServer } from '../../../supervisors/server/call.ts';
 import { startServer } from './server.ts';
 
 const OK = atom('ok');

@@ -6,12 +6,12 @@ import { Atom, atom, isTuple, type Self } from '../../../runtime/index.ts';
 import {
   GenServer,
   Next,
-  replyTo,
   type CallResult,
   type CastResult,
   type From,
   type InitResult,
 } from '../../../supervisors/index.ts';
+import { replyTo } from '../../../supervisors/server/call.ts';
 import type { Pid } from '../../../runtime/index.ts';
 
 type Notes = readonly unknown[];

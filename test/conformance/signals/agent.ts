@@ -2,7 +2,9 @@
  * The kit's agent: a process that takes only requests of the driver, performs them one at a time, and leaves every
  * other message in its mailbox until it is told to drain it. What an operation does is in `operations.ts`.
  */
-import { type Atom, atom, isTuple, Pid, ProcessError, Ref, type Self, struct, tuple } from '../../../runtime/index.ts';
+import { type Atom, atom, isTuple, Pid, Ref, type Self, tuple } from '../../../runtime/index.ts';
+import { ProcessError } from '../../../runtime/internal.ts';
+import { struct } from '../../../runtime/erlang/index.ts';
 import { isStruct } from '../../../runtime/term/opaque.ts';
 import { pidThread } from '../../../runtime/term/pid.ts';
 import { spreadOver } from './layout.ts';

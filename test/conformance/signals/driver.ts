@@ -3,18 +3,8 @@
  * happened. It is a process of n1 and speaks with factories and agents by the kit's protocol, wherever and of whatever
  * kind they are.
  */
-import {
-  type Atom,
-  atom,
-  describeTerm,
-  isDown,
-  isTagged,
-  isTuple,
-  Pid,
-  Ref,
-  tuple,
-  type Self,
-} from '../../../runtime/index.ts';
+import { type Atom, atom, isDown, isTagged, isTuple, Pid, Ref, tuple, type Self } from '../../../runtime/index.ts';
+import { describeTerm } from '../../../runtime/internal.ts';
 import { isEcho } from './barrier.ts';
 import type { Cluster } from './cluster.ts';
 import { encodeStep, namesMade, type Operation } from './encode.ts';

@@ -2,7 +2,8 @@
  * Steps as they are in the file -> operations as they are sent to the agents: `{Op, Args}`. Within `seq` a name that an
  * earlier operation of the same seq gives a value to goes as `{'$var', Kind, Name}`; the agent knows it then.
  */
-import { atom, type Atom, struct, tuple } from '../../../runtime/index.ts';
+import { atom, type Atom, tuple } from '../../../runtime/index.ts';
+import { struct } from '../../../runtime/erlang/index.ts';
 import { VARIABLE, type Arguments } from './protocol.ts';
 import { decodeJson, type Json, type Kind, type Lookup } from './terms.ts';
 

@@ -5,10 +5,8 @@
 import {
   Atom,
   atom,
-  BadArgumentError,
   isTuple,
   type Pid,
-  ProcessError,
   ProcessExit,
   QuorateError,
   tuple,
@@ -18,6 +16,7 @@ import {
   type Ref,
   type Self,
 } from '../../../runtime/index.ts';
+import { BadArgumentError, ProcessError } from '../../../runtime/internal.ts';
 import type { Arguments } from './protocol.ts';
 import { aliasMode, monitorOptions } from './monitor-options.ts';
 

@@ -2,7 +2,8 @@
  * The kit's notation of terms: JSON into terms (`decodeJson`), and terms into JSON in which every pid, reference and
  * node goes by its name (`Names`). A value that has no name in the scenario is numbered in the order in which it shows.
  */
-import { atom, Atom, Float, float, isTuple, Pid, Ref, struct, tuple } from '../../../runtime/index.ts';
+import { atom, Atom, isTuple, Pid, Ref, tuple } from '../../../runtime/index.ts';
+import { Float, float, struct } from '../../../runtime/erlang/index.ts';
 import { isStruct } from '../../../runtime/term/opaque.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };

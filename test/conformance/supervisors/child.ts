@@ -4,14 +4,8 @@ import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
-import {
-  GenServer,
-  Next,
-  startClass,
-  type CastResult,
-  type InitResult,
-  type StartReturn,
-} from '../../../supervisors/index.ts';
+import { GenServer, Next, type CastResult, type InitResult, type StartReturn } from '../../../supervisors/index.ts';
+import { startClass } from '../../../supervisors/start/start-class.ts';
 import { Shown } from './events.ts';
 import { placeOf } from './spread.ts';
 import { reporterOf, reportStart, type LogRef, type Reporter } from './reporter.ts';

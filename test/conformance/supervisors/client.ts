@@ -9,20 +9,23 @@ import type { Pid } from '../../../runtime/term/pid.ts';
 import { isRef } from '../../../runtime/term/ref.ts';
 import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
 import {
-  abcastFrom,
-  callServer,
-  castServer,
   checkResponse,
   GenServer,
-  multiCallFrom,
   RequestCollection,
-  startClass,
   type RequestId,
   type Response,
   type ServerRef,
 } from '../../../supervisors/index.ts';
+import { callServer, castServer } from '../../../supervisors/server/call.ts';
+import { startClass } from '../../../supervisors/start/start-class.ts';
 import { startTerm } from '../../../supervisors/start/start.ts';
-import { receiveResponseIn, sendRequestFrom, waitResponseIn } from '../../../supervisors/server/request.ts';
+import {
+  abcastFrom,
+  multiCallFrom,
+  receiveResponseIn,
+  sendRequestFrom,
+  waitResponseIn,
+} from '../../../supervisors/server/request.ts';
 import { createActor, resultOf, type Actor } from './actor.ts';
 import { Shown, type Log, type Result } from './log.ts';
 import type { ServerName } from '../../../supervisors/start/names.ts';

@@ -1,6 +1,6 @@
 /** `node peer.js NAME COOKIE EPMD_PORT`: a node that a scenario started; ends when its standard input closes. */
 import { LocalNode, tuple, type Pid, type Ref, type Self } from '../../../runtime/index.ts';
-import { startClass } from '../../../supervisors/index.ts';
+import { startClass } from '../../../supervisors/start/start-class.ts';
 import { startTerm } from '../../../supervisors/start/start.ts';
 import { KIT_MODULE } from './peers.ts';
 import { STARTED, TableServer, type ServerArgs } from './server.ts';

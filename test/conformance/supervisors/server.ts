@@ -5,11 +5,8 @@ import { atom, nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { equalTerms } from '../../../runtime/term/equal.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
 import {
-  callServer,
-  castServer,
   GenServer,
   Next,
-  replyTo,
   type After,
   type CallResult,
   type CastResult,
@@ -17,6 +14,7 @@ import {
   type InitResult,
   type ServerRef,
 } from '../../../supervisors/index.ts';
+import { callServer, castServer, replyTo } from '../../../supervisors/server/call.ts';
 import { resultOf } from './actor.ts';
 import { sleep } from './child.ts';
 import { Shown } from './events.ts';

@@ -2,13 +2,13 @@
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';
 import {
-  startClass,
   Supervisor,
   type ChildSpec,
   type StartReturn,
   type StartResult,
   type SupervisorInit,
 } from '../../../supervisors/index.ts';
+import { startClass } from '../../../supervisors/start/start-class.ts';
 import { startChild, type Behaviour } from './child.ts';
 import type { ServerName } from '../../../supervisors/start/names.ts';
 import type { Starter } from '../../../supervisors/start/start.ts';

@@ -7,7 +7,8 @@ import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { openBackup, writeBackup, type BackupEntry } from '../../../kv/backup/file.ts';
-import { realEnv, type QuorateError } from '../../../runtime/index.ts';
+import type { QuorateError } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 
 const HEADER = { createdAt: '2027-01-01T00:00:00.000Z', buckets: ['Bücher'] };
 const ENTRY: BackupEntry = { bucket: 'Bücher', key: 'k', value: 'v', writeOnce: true, until: null, parent: null };

@@ -6,7 +6,8 @@ import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../..
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { LOCK_SERVER } from '../../../kv/locks/messages.ts';
 import { simulate } from '../../../kv/testing/index.ts';
-import { Exit, realEnv, type Pid, type Self } from '../../../runtime/index.ts';
+import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';

@@ -6,8 +6,7 @@ import { Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { writeBackup } from '../../../kv/backup/file.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
-import { realEnv } from '../../../runtime/index.ts';
-import { canonicalKey, termToText } from '../../../runtime/internal.ts';
+import { canonicalKey, realEnv, termToText } from '../../../runtime/internal.ts';
 import { until } from '../../kit/wait.ts';
 import { Machine, type RunningCommand } from './command.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/testing/index.ts';
-import { float } from '../../../runtime/index.ts';
+import { float } from '../../../runtime/erlang/index.ts';
 
 test('a register with a whole float, or what is not equal to itself, is no match for whatever is expected', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>

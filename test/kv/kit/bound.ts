@@ -1,8 +1,8 @@
 /** Binds the store's functions to one node, for tests that run several nodes in one OS process. */
 import { kv, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { markInternal } from '../../../kv/server/processes.ts';
-import { currentSelf, type LocalNode, type Self } from '../../../runtime/index.ts';
-import { innerOf, runAs } from '../../../runtime/internal.ts';
+import type { LocalNode, Self } from '../../../runtime/index.ts';
+import { currentSelf, innerOf, runAs } from '../../../runtime/internal.ts';
 
 type Functions = Readonly<Record<string, (...args: never[]) => unknown>>;
 type HasNode = Pick<Quorate, 'node'>;

@@ -6,7 +6,8 @@ import { TransferServer, type Expectation } from '../../../kv/membership/transfe
 import { createHardState } from '../../../kv/storage/hard-state.ts';
 import type { Replica } from '../../../kv/storage/replica.ts';
 import { Storage } from '../../../kv/storage/storage.ts';
-import { realEnv, type Pid, type Self } from '../../../runtime/index.ts';
+import type { Pid, Self } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 
 test('a source serves only after its tables have adopted the epoch, and only as the member that was expected', async () => {
   const me = { name: 'n1@127.0.0.1', id: 'one' };

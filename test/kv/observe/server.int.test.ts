@@ -20,7 +20,8 @@ import { sizeOf } from '../../../kv/observe/size-of.ts';
 import type { Pid, Self } from '../../../runtime/index.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../runtime/term/tuple.ts';
-import { callServer, GenServer, Next, Supervisor } from '../../../supervisors/index.ts';
+import { GenServer, Next, Supervisor } from '../../../supervisors/index.ts';
+import { callServer } from '../../../supervisors/server/call.ts';
 import { heapKept } from '../../kit/heap.ts';
 import { eventually, PATIENT, withInside } from '../kit/cluster-inside.ts';
 

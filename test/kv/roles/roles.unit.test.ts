@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { describe, it } from 'node:test';
-import { PaxosKV, PaxosRoles, type ServedAcceptor, type InstanceStatus } from '../../../kv/index.ts';
+import { PaxosKV } from '../../../kv/index.ts';
+import { PaxosRoles, type InstanceStatus, type ServedAcceptor } from '../../../kv/roles/index.ts';
 import { encodeTerm } from '../../../runtime/codec/terms.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { withInside } from '../kit/cluster-inside.ts';

@@ -19,11 +19,11 @@ import {
   GenServer,
   getState,
   Next,
-  replyTo,
   Supervisor,
   type From,
   type InitResult,
 } from '../../../supervisors/index.ts';
+import { replyTo } from '../../../supervisors/server/call.ts';
 import { heapKept } from '../../kit/heap.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 

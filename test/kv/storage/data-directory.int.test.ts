@@ -12,7 +12,7 @@ import {
 } from '../../../kv/storage/data-directory.ts';
 import { defaultDataDir } from '../../../kv/storage/default-directory.ts';
 import { createHardState, type HardState } from '../../../kv/storage/hard-state.ts';
-import { realEnv } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { mountDrive, skipWithoutDrives } from '../../kit/machine.ts';
 import { unlessSoak } from '../../kit/soak.ts';

@@ -12,7 +12,8 @@ import type { Table } from '../../../kv/storage/table.ts';
 import { POLL_MS } from '../../../kv/storage/timeout.ts';
 import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
 import { Random } from '../../../kv/testing/random.ts';
-import { realEnv, type Env, type Folder } from '../../../runtime/index.ts';
+import type { Env, Folder } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 
 const me = { id: 'id', name: 'n1@host' };
 

@@ -4,7 +4,8 @@ import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import { simulate, TestCluster, type SimulateOptions } from '../../../kv/testing/index.ts';
-import { crashChannel, currentSelf, Exit, LocalNode } from '../../../runtime/index.ts';
+import { crashChannel, Exit, LocalNode } from '../../../runtime/index.ts';
+import { currentSelf } from '../../../runtime/internal.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../supervisors/index.ts';
 
 const countVisit = async (): Promise<void> => {

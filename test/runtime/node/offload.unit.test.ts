@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
-import { atom, Exit, float, isDown, isTagged, LocalNode, offload, tuple } from '../../../runtime/index.ts';
+import { atom, Exit, isDown, isTagged, LocalNode, offload, tuple } from '../../../runtime/index.ts';
+import { float } from '../../../runtime/erlang/index.ts';
 import { equalTerms } from '../../../runtime/term/equal.ts';
 import { errorWith } from '../../kit/errors.ts';
 

@@ -10,6 +10,7 @@ import { atom, isAtom, LocalNode, tuple, type Pid, type Ref, type Self } from '.
 import { explainReason } from '../../../runtime/term/explain.ts';
 import { freePort } from '../../kit/ports.ts';
 import { LogRecorder } from '../../kit/log.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 
 /** Whatever a program in JavaScript can call, with whatever it has at hand. */
 type Loose = Readonly<Record<keyof Self | keyof typeof quorate | keyof LocalNode, (...args: unknown[]) => unknown>>;
@@ -298,7 +299,7 @@ describe('bad input', () => {
     ['half a thread', { threads: 1.5 }],
     ['less than no thread', { threads: -1 }],
     ['too many threads', { threads: 5000 }],
-    ['a clock for several threads', { threads: 1, env: quorate.realEnv }],
+    ['a clock for several threads', { threads: 1, env: realEnv }],
     ['two ways to find nodes', { epmd: {}, resolve: () => null }],
     ['an unknown placement', { placement: 'anywhere' }],
     ['placement on a thread that there is not', { threads: 2, placement: 3 }],

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
-import { atom, Exit, isDown, isExit, isTuple, ProcessError, tuple, type Self } from '../../../runtime/index.ts';
+import { atom, Exit, isDown, isExit, isTuple, tuple, type Self } from '../../../runtime/index.ts';
+import { ProcessError } from '../../../runtime/internal.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';

@@ -5,8 +5,6 @@ import { hasCode } from '../../../runtime/errors.ts';
 import {
   atom,
   Exit,
-  Float,
-  float,
   isDown,
   isExit,
   isTagged,
@@ -16,6 +14,7 @@ import {
   tuple,
   type Self,
 } from '../../../runtime/index.ts';
+import { Float, float } from '../../../runtime/erlang/index.ts';
 import { dispatchForeign } from '../../../runtime/process/dispatch.ts';
 import { makePid } from '../../../runtime/term/pid.ts';
 import type { Signal, SpawnRequestSignal } from '../../../runtime/term/signal.ts';

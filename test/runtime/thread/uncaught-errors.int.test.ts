@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { describeTerm, isDown, LocalNode, offload } from '../../../runtime/index.ts';
+import { isDown, LocalNode, offload } from '../../../runtime/index.ts';
+import { describeTerm } from '../../../runtime/internal.ts';
 import { LISTENERS, ODD } from '../../fixtures/odd-throws.ts';
 import { until } from '../../kit/wait.ts';
 

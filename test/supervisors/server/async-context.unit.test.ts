@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { after, test } from 'node:test';
-import { currentSelf, LocalNode, spawn, type Self } from '../../../runtime/index.ts';
+import { LocalNode, spawn, type Self } from '../../../runtime/index.ts';
+import { currentSelf } from '../../../runtime/internal.ts';
 import { Agent } from '../../../supervisors/index.ts';
 
 const request = new AsyncLocalStorage<string>();

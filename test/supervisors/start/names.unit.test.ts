@@ -14,7 +14,6 @@ import {
   Agent,
   GenServer,
   Next,
-  setGlobalRegistry,
   Supervisor,
   type Call,
   type CallError,
@@ -26,6 +25,7 @@ import {
   type ServerRef,
   type ViaName,
 } from '../../../supervisors/index.ts';
+import { setGlobalRegistry } from '../../../supervisors/start/names.ts';
 import { until } from '../../kit/wait.ts';
 import { createTestNode } from '../kit.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';

@@ -1,7 +1,8 @@
 /** DynamicSupervisor: children on demand, bounded, each with its own spec. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { describeTerm, ProcessExit } from '../../../runtime/index.ts';
+import { ProcessExit } from '../../../runtime/index.ts';
+import { describeTerm } from '../../../runtime/internal.ts';
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';

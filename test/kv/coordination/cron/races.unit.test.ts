@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cron, type ScheduledRun } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
-import { currentSelf, Exit, type Self } from '../../../../runtime/index.ts';
+import { Exit, type Self } from '../../../../runtime/index.ts';
+import { currentSelf } from '../../../../runtime/internal.ts';
 
 const never = (): Promise<never> => new Promise(() => undefined);
 const SLOW = { seed: 1, latencyMs: [20, 20] } as const;

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cron, leader, Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
-import { currentSelf, Exit, isDown } from '../../../../runtime/index.ts';
+import { Exit, isDown } from '../../../../runtime/index.ts';
+import { currentSelf } from '../../../../runtime/internal.ts';
 import { Agent, Task } from '../../../../supervisors/index.ts';
 import { eventually } from '../../kit/cluster-inside.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
