@@ -200,7 +200,7 @@ export function readRuns(
   bytes: Uint8Array,
   take: (id: number, request: OperationRequest, isCancellable: boolean) => void,
 ): void {
-  const reader = new FieldReader(bytes, undefined, true);
+  const reader = new FieldReader(bytes, true);
   while (!reader.isAtEnd) {
     const id = readCount(reader);
     const kind = KINDS[reader.u8()];
@@ -269,7 +269,7 @@ export function isOutcomesTerm(term: unknown): term is readonly [Atom, Uint8Arra
 }
 
 export function readOutcomes(bytes: Uint8Array, take: (id: number, outcome: Settled) => void): void {
-  const reader = new FieldReader(bytes, undefined, true);
+  const reader = new FieldReader(bytes, true);
   while (!reader.isAtEnd) {
     const id = readCount(reader);
     const kind = OUTCOME_KINDS[reader.u8()];

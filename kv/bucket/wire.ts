@@ -30,7 +30,7 @@ import {
   readFlag,
   readLifetime,
   readText,
-  roundMaxOf,
+  ROUND_MAX,
   writeBallot,
   writeCell,
   writeCount,
@@ -116,8 +116,6 @@ export interface ReplyBatch {
   readonly epoch: number;
   readonly clock: number;
   readonly bytes: Uint8Array;
-  /** The highest round it may name. */
-  readonly roundMax: number;
 }
 
 /**
@@ -134,24 +132,23 @@ export function readRequestTerm(term: unknown): RequestBatch | null {
   return { from, seal, ticket, epoch, proposer, bytes };
 }
 
-/** As for requests; `clock` is the receiver's. */
-export function readReplyTerm(term: unknown, clock: number): ReplyBatch | null {
+/** The same as `readRequestTerm`, for replies. */
+export function readReplyTerm(term: unknown): ReplyBatch | null {
   if (!isTuple(term) || term[1] !== REPLY) return null;
   assertVersion(term[0]);
-  const [, , ticket, place, epoch, theirs, bytes] = term;
-  const roundMax = roundMaxOf(clock);
+  const [, , ticket, place, epoch, clock, bytes] = term;
   const isPlace =
     term.length === 7 && typeof place === 'number' && Number.isInteger(place) && place >= -1 && place < VOTERS_MAX;
   if (
     !isPlace ||
     !isCount(ticket) ||
     !isCount(epoch) ||
-    !isCount(theirs) ||
-    theirs > roundMax ||
+    !isCount(clock) ||
+    clock > ROUND_MAX ||
     !(bytes instanceof Uint8Array)
   )
     throw malformed('the head of a batch of replies');
-  return { ticket, place, epoch, clock: theirs, bytes, roundMax };
+  return { ticket, place, epoch, clock, bytes };
 }
 
 /** Appends a request. Its ballot must be of the batch's epoch and proposer. */
@@ -197,14 +194,13 @@ function pushHead(writer: TermWriter, code: number, { round }: Ballot, key: stri
   writeText(writer, key);
 }
 
-/** The requests of a batch in turn; `clock` is the receiver's. Gives the bytes read. Throws `bad_frame`. */
+/** The requests of a batch in turn. Returns the bytes read. Throws `bad_frame`. */
 export function readRequests(
   batch: RequestBatch,
-  clock: number,
   take: (message: RegisterRequest) => void,
   isEnough?: () => boolean,
 ): number {
-  const reader = new FieldReader(batch.bytes, roundMaxOf(clock));
+  const reader = new FieldReader(batch.bytes);
   while (!reader.isAtEnd && isEnough?.() !== true) take(readRequest(reader, batch));
   return reader.position;
 }
@@ -224,7 +220,7 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case ACCEPT: {
       const above = readCount(reader);
       const next = above === 0 ? null : { epoch, round: ballot.round + above, proposer };
-      if (next !== null && next.round > reader.roundMax) throw malformed('the next ballot of an Accept');
+      if (next !== null && next.round > ROUND_MAX) throw malformed('the next ballot of an Accept');
       return { kind: 'accept', epoch, key, ballot, cell: readCell(reader), next };
     }
     case READ:
@@ -240,7 +236,7 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
 
 function readRound(reader: FieldReader): number {
   const round = readCount(reader);
-  if (round === 0 || round > reader.roundMax) throw malformed('the round of a request or reply');
+  if (round === 0 || round > ROUND_MAX) throw malformed('the round of a request or reply');
   return round;
 }
 
@@ -284,8 +280,8 @@ export function readReplies(
   take: (message: RegisterReply) => void,
   onLate?: (round: number) => void,
 ): void {
-  const { epoch, bytes, roundMax } = batch;
-  const reader = new FieldReader(bytes, roundMax);
+  const { epoch, bytes } = batch;
+  const reader = new FieldReader(bytes);
   while (!reader.isAtEnd) {
     const code = reader.u8();
     const round = readRound(reader);

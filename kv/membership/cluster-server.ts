@@ -262,6 +262,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const tables = [...(this.#replica.storage?.tables.values() ?? [])].filter(({ acceptor }) => acceptor.keys.size > 0);
     return {
       nowMs: env.now(),
+      systemMs: env.systemTime(),
       saved: this.#replica.saved,
       tables: tables.map(({ info }) => info.bucket),
       effects: [],

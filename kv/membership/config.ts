@@ -19,6 +19,8 @@ export type Step =
 
 /** A forced epoch skips this many, so that it is newer than any epoch that the lost members may have decided. */
 const FORCED_EPOCHS = 1_000_000;
+/** In microseconds this is the year 2096. It leaves room below `ROUND_MAX` even if the system time is absurd. */
+export const FIRST_ROUND_MAX = 4e15;
 
 export function firstConfig(
   cluster: string,
@@ -26,7 +28,8 @@ export function firstConfig(
   members: readonly Member[],
   storage: StorageKind,
 ): ClusterConfig {
-  return { cluster, epoch: 1, size, members, syncEpoch: 1, resetEpoch: 0, prev: null, storage, destroyed: [] };
+  const start = { epoch: 1, syncEpoch: 1, resetEpoch: 0, firstRound: 0, prev: null };
+  return { ...start, cluster, size, members, storage, destroyed: [] };
 }
 
 export function nextConfig(prev: ClusterConfig, step: Step): ClusterConfig {
@@ -77,11 +80,19 @@ export function withStorageOf(
   return config.members.every(usesDisk) ? { ...config, storage: 'disk' } : config;
 }
 
+/**
+ * For a configuration that starts without the data that came before it. The versions of that data are unknown, so new
+ * versions continue from the system time (7.11).
+ */
+export function withFirstRound<T extends Config>(config: T, systemMs: number): T {
+  return { ...config, firstRound: Math.max(config.firstRound, Math.min(Math.floor(systemMs) * 1000, FIRST_ROUND_MAX)) };
+}
+
 /** Whether an operator has forced a configuration between these two. */
 export function isForced(earlier: Config, later: Config): boolean {
   return Math.floor(earlier.epoch / FORCED_EPOCHS) < Math.floor(later.epoch / FORCED_EPOCHS);
 }
 
-function withoutHistory({ cluster, epoch, size, members, syncEpoch, resetEpoch }: Config): Config {
-  return { cluster, epoch, size, members, syncEpoch, resetEpoch, prev: null };
+function withoutHistory({ cluster, epoch, size, members, syncEpoch, resetEpoch, firstRound }: Config): Config {
+  return { cluster, epoch, size, members, syncEpoch, resetEpoch, firstRound, prev: null };
 }

@@ -8,6 +8,7 @@ import type { Progress } from '../paxos/transfer.ts';
 import { exactly, isCount, isFlag, isText, listOf, object, orNull, union, type Shape } from '../server/shape.ts';
 import { malformed } from '../storage/fields.ts';
 import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
+import { FIRST_ROUND_MAX } from './config.ts';
 
 /** The version of all messages of the store. Nodes with different versions refuse each other. */
 export const PROTOCOL_VERSION = 8;
@@ -104,6 +105,7 @@ const CONFIG_FIELDS = {
   members: listOf(isMember, VOTERS_MAX),
   syncEpoch: isCount,
   resetEpoch: isCount,
+  firstRound: (value: unknown) => isCount(value) && value <= FIRST_ROUND_MAX,
 };
 const hasConfigFields = object(CONFIG_FIELDS);
 

@@ -5,7 +5,7 @@
 import { hasMember } from '../paxos/transfer.ts';
 import { destroyedEpoch } from '../storage/hard-state.ts';
 import { clusterConditions } from './conditions.ts';
-import { forcedConfig, withStorageOf } from './config.ts';
+import { forcedConfig, withFirstRound, withStorageOf } from './config.ts';
 import { nodesServing } from './ephemeral.ts';
 import { refusal } from './error-messages.ts';
 import { describeConditions } from './log-messages.ts';
@@ -121,7 +121,7 @@ function forceOutcome(
   if (refused !== null || context.nowMs < open.sinceMs + state.settings.leaseMs) return refused ?? PENDING;
   const config = forcedConfig(roster.config, members.sort(byName).map(memberOf), context.random());
   open.progress = String(config.epoch);
-  learn(state, withStorageOf(config, members), context);
+  learn(state, withFirstRound(withStorageOf(config, members), context.systemMs), context);
   return PENDING;
 }
 

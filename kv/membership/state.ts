@@ -161,6 +161,7 @@ export type Effect =
 export interface Context {
   /** Milliseconds on a monotonic clock. */
   readonly nowMs: number;
+  readonly systemMs: number;
   /** The hard state that was last saved. */
   readonly saved: HardState;
   /** The buckets for which this node has keys. */

@@ -12,7 +12,7 @@ import { CLUSTER } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
 import { isCount, isText, listOf, object, orNull, type Shape } from '../server/shape.ts';
 import { readEntry } from '../storage/entry-fields.ts';
-import { FieldReader, malformed, readBallot, readCount, roundMaxOf } from '../storage/fields.ts';
+import { FieldReader, malformed, readBallot, readCount } from '../storage/fields.ts';
 import type { KeyTable } from '../storage/keys/key-table.ts';
 import { assertEntry } from '../storage/storable.ts';
 import type { Changes, Storage } from '../storage/storage.ts';
@@ -149,7 +149,7 @@ class TransferClient {
     const table = storage.tableOf(bucket);
     if (table === null) throw new Error('the tables have been closed');
     const { acceptor } = table;
-    const states = pages.map(({ bytes }) => readPage(bytes, end, acceptor.clock));
+    const states = pages.map(({ bytes }) => readPage(bytes, end));
     for (const key of keys?.slice(0, end) ?? []) {
       if (acceptor.keys.delete(key)) storage.record(table, { kind: 'forgotten', key, floor: acceptor.floor });
     }
@@ -203,8 +203,8 @@ function firstKeys(keys: readonly Key[], start: number): Key[] {
 }
 
 /** The entries below the position `end`. Throws `bad_frame`. */
-export function readPage(bytes: Uint8Array, end: number, clock: number): SourceState & { entries: KeyedEntry[] } {
-  const reader = new FieldReader(bytes, roundMaxOf(clock));
+export function readPage(bytes: Uint8Array, end: number): SourceState & { entries: KeyedEntry[] } {
+  const reader = new FieldReader(bytes);
   const floor = readBallot(reader);
   const entries: KeyedEntry[] = [];
   while (!reader.isAtEnd && readCount(reader) < end) {

@@ -6,7 +6,7 @@ import { isLower, sameBallot } from '../paxos/ballot.ts';
 import type { MemberId, NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import type { ClusterConfig, Vote } from '../storage/hard-state.ts';
-import { firstConfig, nextConfig, withStorageOf } from './config.ts';
+import { firstConfig, nextConfig, withFirstRound, withStorageOf } from './config.ts';
 import type { NodeStatus, VoteReply, VoteRequest } from './messages.ts';
 import { bootstrapElectorate, type Proposal } from './planner.ts';
 import { backOff, learn, ownProposal, rosterOf, type Context, type Round, type State } from './state.ts';
@@ -106,9 +106,12 @@ function proposedConfig(state: State, context: Context): ClusterConfig | null {
   const { config, storage } = state.hard;
   const step = readyProposal(state)?.step;
   if (step === undefined || context.nowMs < noteIntent(state, context.nowMs)) return null;
-  if (step.kind === 'bootstrap')
-    return firstConfig(context.newId().slice(0, 16), state.settings.clusterSize, step.members, storage);
-  return config && withStorageOf(nextConfig(config, step), state.nodes);
+  const next =
+    step.kind === 'bootstrap'
+      ? firstConfig(context.newId().slice(0, 16), state.settings.clusterSize, step.members, storage)
+      : config && withStorageOf(nextConfig(config, step), state.nodes);
+  const startsEmpty = step.kind === 'bootstrap' || step.kind === 'restart' || step.kind === 'destroy';
+  return next !== null && startsEmpty ? withFirstRound(next, context.systemMs) : next;
 }
 
 function abandon(state: State, context: Context): void {

@@ -10,7 +10,7 @@
  * - A `watch` asks the shell to monitor what the cell is bound to, and to report the end with `observe`
  *   (lifetimes.ts). Something that has ended already is reported at once.
  */
-import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
+import { isLower, isZero, maxBallot, maxFloor, sameBallot, ZERO } from './ballot.ts';
 import { NOTHING_HELD } from './change.ts';
 import { PlainEntries, type Entries } from './entries.ts';
 import type {
@@ -121,13 +121,14 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   const fast = acceptor.isComplete ? m.fast : null;
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
-    if (isLower(m.ballot, acceptor.floor)) return nack(acceptor, m.ballot, acceptor.floor, effects);
+    if (m.ballot.round < acceptor.floor.round) return nack(acceptor, m.ballot, acceptor.floor, effects);
     const entry = createEntry(acceptor, m.ballot, fast === null ? ZERO : m.ballot, fast !== null, fast);
     acceptor.keys.set(m.key, entry);
     if (fast !== null) watch(m.key, null, fast, effects);
     return promise(acceptor, m, entry, effects);
   }
-  if (isLower(m.ballot, known.promised)) return nack(acceptor, m.ballot, known.promised, effects);
+  if (isLower(m.ballot, known.promised) || m.ballot.round < lowestRound(known, m))
+    return nack(acceptor, m.ballot, known.promised, effects);
   // Only promised so far, and for less: a fast value is still fine. Over an acceptance never.
   if (fast !== null && isZero(known.acceptedAt) && isLower(known.promised, m.ballot)) {
     take(acceptor, known, m.ballot, m.ballot, true, fast);
@@ -136,6 +137,15 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   }
   known.promised = m.ballot;
   promise(acceptor, m, known, effects);
+}
+
+/**
+ * Versions are rounds, and must increase (3.18). A higher ballot is not enough for that: it may be of a later epoch with
+ * a lower round, or of another proposer with the same round. A put never changes a fast cell, so two puts that collide
+ * may share a round. Otherwise they would refuse each other, and both would have to start again.
+ */
+function lowestRound({ acceptedAt, fast, floorBefore }: Entry, m: Prepare): number {
+  return Math.max(floorBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));
 }
 
 function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): void {
@@ -215,7 +225,7 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   const entry = acceptor.keys.get(m.key);
   if (entry === undefined || entry.fast || entry.cell === null || entry.cell.live) return;
   if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt)) return;
-  acceptor.floor = maxBallot(acceptor.floor, m.floor);
+  acceptor.floor = maxFloor(acceptor.floor, m.floor);
   acceptor.clock = Math.max(acceptor.clock, m.floor.round);
   acceptor.keys.delete(m.key);
   const forgotten: AcceptorEffect = { kind: 'forgotten', key: m.key };

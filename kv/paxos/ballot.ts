@@ -1,6 +1,6 @@
 /**
- * Ballots: numbers of attempts, compared in the order epoch, round, proposer. Never by round alone: rounds
- * may start low again in a new epoch, and two proposers may use the same round.
+ * Ballots: numbers of attempts, compared in the order epoch, round, proposer. Never by round alone: a
+ * proposer may start a new epoch with a low round, and two proposers may use the same round.
  */
 import type { Ballot } from './messages.ts';
 
@@ -35,6 +35,15 @@ export function maxBallot(a: Ballot, b: Ballot): Ballot {
 /** The lowest full ballot above every ballot of `b`'s round: what a floor is raised to when `b` is forgotten. */
 export function floorAbove(b: Ballot): Ballot {
   return { epoch: b.epoch, round: b.round + 1, proposer: 0 };
+}
+
+/**
+ * The lowest floor that is not below either of these in epoch or in round (6.2). With `maxBallot`, a key that is purged
+ * at round 900 of epoch 1 could be created again at round 5 once the floor had moved on to round 4 of epoch 2.
+ */
+export function maxFloor(a: Ballot, b: Ballot): Ballot {
+  const [lower, higher] = isLower(a, b) ? [a, b] : [b, a];
+  return higher.round >= lower.round ? higher : { ...higher, round: lower.round };
 }
 
 /** One short line for logs and traces: `epoch.round.proposer`. */

@@ -111,6 +111,8 @@ export interface Config {
   readonly syncEpoch: number;
   /** The last epoch that continued with whatever its members held, and so may have lost data; 0 if there was none. */
   readonly resetEpoch: number;
+  /** Proposers use only higher rounds, so that versions continue above those of data that is gone (7.11). */
+  readonly firstRound: number;
   /** The configuration before this one, without its own `prev`. */
   readonly prev: Config | null;
 }

@@ -159,6 +159,7 @@ export function stepConfig(
   out: ProposerEffects,
 ): void {
   proposer.config = config;
+  stepClock(proposer, config.firstRound);
   proposer.connected = connected;
   proposer.idle = 0;
   proposer.cache.clear();

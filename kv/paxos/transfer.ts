@@ -7,7 +7,7 @@
  */
 import { KeyMap } from '../key-map.ts';
 import type { Acceptor } from './acceptor.ts';
-import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
+import { isLower, isZero, maxBallot, maxFloor, sameBallot, ZERO } from './ballot.ts';
 import { NOTHING_HELD } from './change.ts';
 import { joined } from './entries.ts';
 import type { Ballot, Config, Entry, Holding, Key, KeyedEntry, MemberId } from './messages.ts';
@@ -94,8 +94,8 @@ export function merge(
   states: readonly SourceState[],
   ownKeys: Iterable<Key> = [],
 ): Key[] {
-  for (const state of states) acceptor.floor = maxBallot(acceptor.floor, state.floor);
-  acceptor.floor = maxBallot(acceptor.floor, floorAfterLoss(config.resetEpoch));
+  for (const state of states) acceptor.floor = maxFloor(acceptor.floor, state.floor);
+  acceptor.floor = maxFloor(acceptor.floor, floorAfterLoss(config.resetEpoch));
   acceptor.clock = Math.max(acceptor.clock, acceptor.floor.round);
   const changed: Key[] = [];
   const unlisted = new KeyMap<true>();
@@ -122,10 +122,10 @@ function mergeKey(acceptor: Acceptor, key: Key, held: readonly Holding[], isLoss
   const own = acceptor.keys.get(key);
   // A retry learns from `floorBefore` that the key may have been purged (3.13), so the highest one must be passed on.
   const floorOf = (one: Holding): Ballot => (isLossy || one === NOTHING_HELD ? acceptor.floor : one.floorBefore);
-  const floorBefore = held.map(floorOf).reduce(maxBallot, own?.floorBefore ?? acceptor.floor);
+  const floorBefore = held.map(floorOf).reduce(maxFloor, own?.floorBefore ?? acceptor.floor);
   if (chosen !== null && (own === undefined || isLossy || !isNewest(own, chosen))) {
     const entry = inherit(own, chosen, held, floorBefore);
-    acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
+    acceptor.clock = Math.max(acceptor.clock, entry.acceptedAt.round);
     acceptor.keys.set(key, entry);
     return true;
   }

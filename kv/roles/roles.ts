@@ -51,7 +51,16 @@ export function startAcceptors(count: number): Acceptor[] {
   if (!Number.isInteger(count) || count < 1)
     throw refused(`cannot start ${count} acceptors: give a whole number from 1`);
   const members = Array.from({ length: count }, (_, i) => ({ name: `acceptor${i + 1}`, id: `${i + 1}` }));
-  const config: Config = { cluster: 'roles', epoch: 1, size: count, members, syncEpoch: 1, resetEpoch: 0, prev: null };
+  const config: Config = {
+    cluster: 'roles',
+    epoch: 1,
+    size: count,
+    members,
+    syncEpoch: 1,
+    resetEpoch: 0,
+    firstRound: 0,
+    prev: null,
+  };
   return members.map((me) => {
     const acceptor = createAcceptor(me, false);
     adopt(acceptor, config, 1);

@@ -2,8 +2,7 @@
  * The parts of the register protocol as bytes: on the way to other members, in snapshots and on disks. Numbers take
  * seven bits a byte, texts (keys, encoded values) one byte a character.
  *
- * Reading is strict, so that nothing malformed reaches a core: nothing is missing, and no round is more than 2^40 above
- * the receiver's clock, since it would poison every clock that hears of it. Everything wrong is a `bad_frame`.
+ * Reading is strict, so that nothing malformed reaches a core. Every violation is a `bad_frame`.
  */
 import {
   KEY_COST,
@@ -21,15 +20,8 @@ import { isZero, ZERO } from '../paxos/ballot.ts';
 import { HISTORY_MAX, withLife } from '../paxos/change.ts';
 import type { Ballot, Cell, Guard, Lifetime } from '../paxos/messages.ts';
 
-/** How far above the own clock a round may be. */
-export const ROUNDS_AHEAD_MAX: number = 2 ** 40;
-/** Whoever hears of a round counts on from it, and has to read again what he then writes. */
+/** A node counts on from every round that it hears of, and the result must remain a safe integer. */
 export const ROUND_MAX: number = 2 ** 52;
-
-/** The highest round that may be heard of. A clock of 0 has heard of none: it takes its first one from others. */
-export function roundMaxOf(clock: number): number {
-  return clock === 0 ? ROUND_MAX : Math.min(clock + ROUNDS_AHEAD_MAX, ROUND_MAX);
-}
 
 export function malformed(what: string): WireError {
   return new WireError(`a register message does not have the form of the protocol: ${what}`, 0);
@@ -40,20 +32,17 @@ const OWN = { isOwnNode: true, atoms: OWN_ATOMS };
 
 /** Reads the parts one after the other. */
 export class FieldReader extends TermReader {
-  /** No round may be above it. */
-  readonly roundMax: number;
   /** Values are passed over, and read as an empty text: who only checks what came needs no copies of them. */
   skimsValues = false;
 
   /** `isOwn`: another thread of this node, or this node's disk, and not somebody else wrote it. */
-  constructor(bytes: Uint8Array, roundMax: number = Number.MAX_SAFE_INTEGER, isOwn = false) {
+  constructor(bytes: Uint8Array, isOwn = false) {
     super(bytes, 0, bytes.length, isOwn ? OWN : undefined);
-    this.roundMax = roundMax;
   }
 
   /** For what was read before, or written here. */
   static again(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
-    const reader = new FieldReader(bytes, undefined, true);
+    const reader = new FieldReader(bytes, true);
     // it costs nothing, but must mean what it meant when it was judged
     reader.isOwnNode = false;
     reader.position = start;
@@ -67,9 +56,9 @@ export class FieldReader extends TermReader {
 }
 
 /** What bytes in a message say, and nothing more. Throws `bad_frame`. */
-export function readAll<T>(bytes: unknown, read: (reader: FieldReader) => T, roundMax?: number): T {
+export function readAll<T>(bytes: unknown, read: (reader: FieldReader) => T): T {
   if (!(bytes instanceof Uint8Array)) throw malformed('what are no bytes');
-  const reader = new FieldReader(bytes, roundMax);
+  const reader = new FieldReader(bytes);
   const found = read(reader);
   if (!reader.isAtEnd) throw malformed('bytes behind the end');
   return found;
@@ -118,7 +107,7 @@ export function readCount(reader: TermReader): number {
 
 function readRound(reader: FieldReader): number {
   const round = readCount(reader);
-  if (round > reader.roundMax) throw malformed('a round that is far above all others');
+  if (round > ROUND_MAX) throw malformed('a round that is too high');
   return round;
 }
 

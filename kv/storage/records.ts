@@ -121,7 +121,7 @@ export interface Replay {
 
 /** Throws `bad_frame`. */
 export function readRecords(content: Uint8Array, replay: Replay): void {
-  const reader = new FieldReader(content, undefined, true);
+  const reader = new FieldReader(content, true);
   for (let table = 0; !reader.isAtEnd;) {
     const kind = reader.u8();
     if (kind === SELECT) table = readCount(reader);

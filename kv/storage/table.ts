@@ -3,7 +3,7 @@
  * tree, so an empty table always means that the member has never promised anything (PROTOCOL.md, 7).
  */
 import { createAcceptor, type Acceptor } from '../paxos/acceptor.ts';
-import { maxBallot, sameBallot, ZERO } from '../paxos/ballot.ts';
+import { maxFloor, sameBallot, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Config, Member } from '../paxos/messages.ts';
 import { adopt } from '../paxos/transfer.ts';
 import type { TableInfo } from './files.ts';
@@ -64,7 +64,7 @@ export class Table {
   }
 
   #raise(floor: Ballot, clock: number): void {
-    this.acceptor.floor = maxBallot(this.acceptor.floor, floor);
+    this.acceptor.floor = maxFloor(this.acceptor.floor, floor);
     this.acceptor.clock = Math.max(this.acceptor.clock, clock);
   }
 }

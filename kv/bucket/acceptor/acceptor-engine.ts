@@ -104,7 +104,7 @@ export class AcceptorEngine implements LocalAcceptor {
       this.#step(message, this.#replies.push);
       this.#shared.proposer?.overheard(message);
     };
-    return this.#replies.answer(batch, this.core.clock, take, (bytes) => {
+    return this.#replies.answer(batch, take, (bytes) => {
       const { place, epoch, clock } = this.core;
       const term = replyTerm(batch.ticket, place, epoch, clock, bytes);
       this.#whenSynced(() => this.#self.send(batch.from, term));

@@ -137,8 +137,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     const place = this.#placeFor(batch);
     const send = (bytes: Uint8Array): void =>
       this.self.send(batch.from, replyTerm(batch.ticket, place, batch.epoch, 0, bytes));
-    const clock = engine?.core.clock ?? 0;
-    return this.#refusals.answer(batch, clock, (request) => this.#refusals.push(inactiveReply(request, place)), send);
+    return this.#refusals.answer(batch, (request) => this.#refusals.push(inactiveReply(request, place)), send);
   }
 
   /** -1 if the batch is for another epoch, or for another member that had this node's name. */

@@ -20,7 +20,6 @@ export class Replies {
    */
   answer(
     batch: RequestBatch,
-    clock: number,
     take: (request: RegisterRequest) => void,
     send: (bytes: Uint8Array) => void,
   ): RequestBatch | undefined {
@@ -34,7 +33,7 @@ export class Replies {
       if (request.kind === 'chosen' && ++hints > HINTS_MAX) return;
       take(request);
     };
-    const end = readRequests(batch, clock, counting, isFull);
+    const end = readRequests(batch, counting, isFull);
     const rest = isFull() ? { ...batch, bytes: batch.bytes.subarray(end), taken: count } : undefined;
     if (writer.position > 0) send(writer.take());
     return rest;

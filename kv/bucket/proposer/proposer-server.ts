@@ -147,7 +147,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   #take(message: unknown): void {
     if (isRunTerm(message)) return this.#clients.onRun(message[1], message[2]);
     if (isCancelTerm(message)) return this.#clients.onCancel(message[1], message[2]);
-    const batch = readReplyTerm(message, this.#engine.core.clock);
+    const batch = readReplyTerm(message);
     if (batch !== null) this.#engine.onReplies(batch);
   }
 

@@ -5,6 +5,7 @@
  */
 import { QuorateError, type Env, type TimerHandle } from '../../../runtime/index.ts';
 import { plainText, sleep } from '../../../runtime/internal.ts';
+import { withFirstRound } from '../../membership/config.ts';
 import type { BucketView } from '../../membership/view.ts';
 import { ZERO } from '../../paxos/ballot.ts';
 import type { Config, Key, MemberId, RegisterRequest } from '../../paxos/messages.ts';
@@ -281,7 +282,8 @@ export class RedisMembers implements ForeignMembers {
     this.#onView({
       bucket: this.#bucket,
       me: null,
-      config,
+      // The servers may have been emptied, so each client continues the versions from its own system time (7.11).
+      config: config && withFirstRound(config, this.#env.systemTime()),
       present,
       revision: 0,
       isSettled: true,

@@ -4,11 +4,12 @@
  * members; what is decided meanwhile is decided by the others.
  */
 import { createAcceptor } from '../../paxos/acceptor.ts';
+import { maxFloor } from '../../paxos/ballot.ts';
 import type { Config, KeyedEntry } from '../../paxos/messages.ts';
 import { merge, transferQuorum, type SourceState } from '../../paxos/transfer.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
-import { entryText, epochText, readBallotText, readEntryText } from './texts.ts';
+import { ballotText, entryText, epochText, readBallotText, readEntryText } from './texts.ts';
 
 const PAGE_KEYS = '1000';
 const SOURCE_LOST = 'a server that others merge from was lost';
@@ -36,8 +37,8 @@ export async function mergeInto(
   if (able.length < transferQuorum(config)) return false;
   // nothing is forgotten meanwhile, and whoever is told of a lower clock is refused once
   const heads = first.filter((reply) => isSource(reply, epoch));
-  const highest = (at: number): string => heads.map((reply) => reply[at] as string).reduce((a, b) => (a > b ? a : b));
-  const [clock, floor] = [highest(1), highest(2)];
+  const clock = heads.map((reply) => reply[1] as string).reduce((a, b) => (a > b ? a : b));
+  const floor = ballotText(heads.map((reply) => readBallotText(reply[2] as string)).reduce(maxFloor));
   for (const { server, id } of able) {
     let cursor = '0';
     do {

@@ -50,6 +50,12 @@ if m[1] ~= ARGV[1] or m[2] ~= run then return {'stranger'} end
 if m[3] < ARGV[2] then return {'behind'} end
 if m[3] > ARGV[2] then return {'oldEpoch', redis.call('HGET', H, 'config')} end
 local active, clock, floor = m[4] == '1', m[5], m[6]
+local function roundOf(ballot) return string.sub(ballot, 9, 24) end
+local function maxFloor(a, b)
+  if b < a then a, b = b, a end
+  if roundOf(a) <= roundOf(b) then return b end
+  return string.sub(b, 1, 8) .. string.sub(a, 9)
+end
 `;
 
 /**
@@ -110,7 +116,7 @@ local function look(f)
   end
 end
 local function hear(ballot)
-  local round = string.sub(ballot, 9, 24)
+  local round = roundOf(ballot)
   if round > clock then clock = round end
 end
 local function store(entry)
@@ -118,14 +124,20 @@ local function store(entry)
   redis.call('HSET', H, field, entry)
 end
 
+local function isRoundTooLow(round, offered)
+  if round < roundOf(string.sub(held, 81, 120)) then return true end
+  if fast and offered ~= '' then return round < roundOf(acceptedAt) end
+  return round <= roundOf(acceptedAt)
+end
+
 local step = {}
 function step.prepare(ballot, offered)
   hear(ballot)
   if not held then
-    if ballot < floor then return {'nack', clock, floor, floor} end
+    if roundOf(ballot) < roundOf(floor) then return {'nack', clock, floor, floor} end
     if offered == '' then store(ballot .. ZERO .. floor .. '00000000' .. '00-' .. string.rep('0', 16))
     else store(ballot .. ballot .. floor .. EPOCH .. offered) end
-  elseif ballot < promised then return {'nack', clock, promised, floor}
+  elseif ballot < promised or isRoundTooLow(roundOf(ballot), offered) then return {'nack', clock, promised, floor}
   elseif offered ~= '' and acceptedAt == ZERO and promised < ballot then
     store(ballot .. ballot .. string.sub(held, 81, 120) .. EPOCH .. offered)
   else store(ballot .. string.sub(held, 41)) end
@@ -163,10 +175,8 @@ end
 function step.forget(ballot, above)
   if held and not fast and string.sub(held, 131, 131) == '0' and acceptedAt == ballot and promised == ballot then
     hear(above)
-    if floor < above then
-      floor = above
-      redis.call('HSET', H, 'floor', floor)
-    end
+    floor = maxFloor(floor, above)
+    redis.call('HSET', H, 'floor', floor)
     redis.call('HDEL', H, field)
   end
   return {}
@@ -303,7 +313,7 @@ return {'heard'}
 const ACTIVATE: Script = script(`${MEMBER}
 if active then return {'active'} end
 if clock < ARGV[3] then clock = ARGV[3] end
-if floor < ARGV[4] then floor = ARGV[4] end
+floor = maxFloor(floor, ARGV[4])
 redis.call('HSET', H, 'active', '1', 'joined', ARGV[2], 'clock', clock, 'floor', floor)
 return {'heard'}
 `);

@@ -141,5 +141,5 @@ export function readConfigText(text: string): Config {
 
 function configOf(cluster: string, epoch: number, ids: readonly string[]): Config {
   const members = ids.map((id) => ({ name: id, id }));
-  return { cluster, epoch, size: ids.length, members, syncEpoch: 1, resetEpoch: 0, prev: null };
+  return { cluster, epoch, size: ids.length, members, syncEpoch: 1, resetEpoch: 0, firstRound: 0, prev: null };
 }
