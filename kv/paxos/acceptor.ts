@@ -166,14 +166,8 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
     take(acceptor, entry, maxBallot(entry.promised, promised), m.ballot, false, m.cell);
     watch(m.key, before, m.cell, effects);
   }
-  const message: RegisterReply = {
-    kind: 'accepted',
-    from: acceptor.place,
-    epoch: acceptor.epoch,
-    ballot: m.ballot,
-    clock: acceptor.clock,
-  };
-  replyDurably(acceptor, m.key, entry, message, effects);
+  const { place: from, epoch, clock } = acceptor;
+  replyDurably(acceptor, m.key, entry, { kind: 'accepted', from, epoch, ballot: m.ballot, clock }, effects);
 }
 
 /**

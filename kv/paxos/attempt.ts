@@ -70,6 +70,11 @@ function waitForSlowest(proposer: Proposer, operation: Operation, nowMs: number)
   operation.wakeAtMs = nowMs + Math.min(slowMsMax, Math.max(slowMsMin, 3 * proposer.roundTripMs));
 }
 
+/** Whether a quorum has promised, or has answered the plain read. */
+export function isAnswered({ answered, config }: Operation): boolean {
+  return config !== null && countBits(answered) >= quorumSize(config.size);
+}
+
 /** How many members' answers to the present attempt may still come. */
 function expectedCount(proposer: Proposer, operation: Operation): number {
   const silent = proposer.connected & ~proposer.idle & ~operation.refused & ~operation.answered;
@@ -127,14 +132,13 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
     return answer(proposer, operation, { kind: 'ok', result, cell: fast }, out);
   }
   if (operation.phase !== 'preparing') return;
-  if (operation.answeredCount === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
+  if (countBits(operation.answered) === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
   if (operation.refused === 0) decideWhenDue(proposer, operation, nowMs, out);
   else onFewer(proposer, operation, nowMs, out);
 }
 
 function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).size);
-  if (isPromised && !worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
+  if (isAnswered(operation) && !worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
 }
 
 /** After each reply to a plain read: answer if they agree; when no more are to come, it goes on. */
@@ -145,9 +149,9 @@ export function onState(proposer: Proposer, operation: Operation, nowMs: number,
     const result = operation.change(decision.cell, operation.ballot).result;
     return answer(proposer, operation, { kind: 'ok', result, cell: decision.cell }, out);
   }
-  if (operation.answeredCount < quorumSize(config.size)) return;
+  if (!isAnswered(operation)) return;
   if (expectedCount(proposer, operation) === 0) return wake(proposer, operation, nowMs, out);
-  if (operation.answeredCount === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
+  if (countBits(operation.answered) === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
 }
 
 /** Whether the members that have not answered could still save a round trip, or complete the evidence. */
@@ -156,7 +160,7 @@ function worthWaiting(proposer: Proposer, operation: Operation): boolean {
   if (rest === 0) return false;
   const config = operation.config as Config;
   if (operation.fastCell !== null) {
-    return operation.okCount === operation.answeredCount && operation.okCount + rest === config.members.length;
+    return operation.okCount === countBits(operation.answered) && operation.okCount + rest === config.members.length;
   }
   return operation.kind === 'erase' && countObservations(operation.life, operation.promises) < quorumSize(config.size);
 }
@@ -210,7 +214,7 @@ function write(
 export function onAccepted(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const { key, ballot: b, cell, next } = operation;
-  if (operation.phase === 'accepting' && operation.acceptedCount >= quorumSize(config.size)) {
+  if (operation.phase === 'accepting' && countBits(operation.accepted) >= quorumSize(config.size)) {
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot: b, fast: false } });
     if (next !== null) rememberPrepared(proposer, key, { next, cell: cell as Cell });
     answer(proposer, operation, operation.outcome as Outcome, out);
@@ -221,7 +225,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
   }
   if (operation.phase === 'accepting' && operation.isPrepared && operation.refused !== 0)
     return onOvertaken(proposer, operation, nowMs, out);
-  if (operation.phase === 'collecting' && operation.acceptedCount === config.members.length) {
+  if (operation.phase === 'collecting' && countBits(operation.accepted) === config.members.length) {
     leave(proposer, operation);
     out.push({ kind: 'hint', message: { kind: 'forget', epoch: config.epoch, key, ballot: b, floor: floorAbove(b) } });
   }
@@ -276,8 +280,7 @@ export function wake(proposer: Proposer, operation: Operation, nowMs: number, ou
   // who has read again in vain backs off before he prepares
   const goesOn = phase === 'waiting' || (phase === 'reading' && attempts <= Math.max(1, proposer.limits.rereads));
   if (goesOn) return attempt(proposer, operation, nowMs, out);
-  const isPromised = operation.answeredCount >= quorumSize((operation.config as Config).size);
-  if (phase === 'preparing' && isPromised) return carryOut(proposer, operation, nowMs, out);
+  if (phase === 'preparing' && isAnswered(operation)) return carryOut(proposer, operation, nowMs, out);
   backOff(proposer, operation, nowMs, out);
 }
 

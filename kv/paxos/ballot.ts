@@ -18,9 +18,7 @@ export function sameBallot(a: Ballot, b: Ballot): boolean {
 }
 
 export function isLower(a: Ballot, b: Ballot): boolean {
-  if (a.epoch !== b.epoch) return a.epoch < b.epoch;
-  if (a.round !== b.round) return a.round < b.round;
-  return a.proposer < b.proposer;
+  return compareBallots(a, b) < 0;
 }
 
 /** True for "no acceptance": no attempt has the round 0. */

@@ -45,7 +45,6 @@ export interface Operation {
   fastCell: Cell | null;
   /** The members that promised for this ballot (or answered the plain read), and what they said. */
   answered: number;
-  answeredCount: number;
   promises: readonly Promised[];
   states: readonly Holding[];
   okCount: number;
@@ -58,7 +57,6 @@ export interface Operation {
   /** Answers of members that stand at another epoch. Says only how long to wait: it may count a member twice. */
   elsewhereCount: number;
   accepted: number;
-  acceptedCount: number;
   /** What is being written, the ballot promised with it, and the answer once it is chosen. */
   cell: Cell | null;
   next: Ballot | null;
@@ -143,7 +141,6 @@ function createOperation(
     offer: null,
     fastCell: null,
     answered: 0,
-    answeredCount: 0,
     promises: NONE,
     states: NONE,
     okCount: 0,
@@ -152,7 +149,6 @@ function createOperation(
     nackCount: 0,
     elsewhereCount: 0,
     accepted: 0,
-    acceptedCount: 0,
     cell: null,
     next: null,
     outcome: null,
@@ -177,7 +173,6 @@ export function resetAttempt(operation: Operation, config: Config, b: Ballot, no
   operation.offer = null;
   operation.fastCell = null;
   operation.answered = 0;
-  operation.answeredCount = 0;
   operation.promises = NONE;
   operation.states = NONE;
   operation.okCount = 0;
@@ -185,7 +180,6 @@ export function resetAttempt(operation: Operation, config: Config, b: Ballot, no
   operation.refused = 0;
   operation.elsewhereCount = 0;
   operation.accepted = 0;
-  operation.acceptedCount = 0;
   operation.cell = null;
   operation.next = null;
   operation.outcome = null;

@@ -82,24 +82,20 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
     case 'promise':
       if ((operation.answered & bit) !== 0) return;
       operation.answered |= bit;
-      operation.answeredCount += 1;
       if (operation.phase === 'preparing') operation.promises = [...operation.promises, reply];
       return onPromise(proposer, operation, nowMs, out);
     case 'taken':
       if (operation.fastCell === null || (operation.answered & bit) !== 0) return;
       operation.answered |= bit;
-      operation.answeredCount += 1;
       operation.okCount += 1;
       return onPromise(proposer, operation, nowMs, out);
     case 'accepted':
       if ((operation.accepted & bit) !== 0) return;
       operation.accepted |= bit;
-      operation.acceptedCount += 1;
       return onAccepted(proposer, operation, nowMs, out);
     case 'state':
       if (operation.phase !== 'reading' || (operation.answered & bit) !== 0) return;
       operation.answered |= bit;
-      operation.answeredCount += 1;
       operation.states = [...operation.states, reply];
       return onState(proposer, operation, nowMs, out);
     case 'nack':

@@ -9,7 +9,7 @@
  *
  * `null` stands for the choice "none": nothing was chosen below this ballot; differing fast values are void.
  */
-import { compareBallots, isZero, sameBallot } from './ballot.ts';
+import { isLower, isZero, sameBallot } from './ballot.ts';
 import type { Ballot, Cell, Config, Holding, Member } from './messages.ts';
 
 /** Members are counted by the bits of one small integer. */
@@ -45,8 +45,7 @@ export function choice(replies: readonly Holding[]): Choice | null {
       continue;
     }
     unanimous = false;
-    if (!isZero(reply.acceptedAt) && (best === null || compareBallots(reply.acceptedAt, best.acceptedAt) > 0))
-      best = reply;
+    if (!isZero(reply.acceptedAt) && (best === null || isLower(best.acceptedAt, reply.acceptedAt))) best = reply;
   }
   if (best !== null) return { fast: false, acceptedAt: best.acceptedAt, cell: best.cell as Cell };
   return unanimous ? { fast: true, acceptedAt: first.acceptedAt, cell: first.cell as Cell } : null;

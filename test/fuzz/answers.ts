@@ -79,7 +79,7 @@ export function createFeeds(): Target {
 type ReadPage = (bytes: Uint8Array) => readonly KeyedEntry[];
 
 /** A negative control passes another `read`. */
-export function createPages(read: ReadPage = (bytes) => readPage(bytes, Infinity, 0).entries): Target {
+export function createPages(read: ReadPage = (bytes) => readPage(bytes, Infinity).entries): Target {
   const write = (entries: readonly KeyedEntry[]): Uint8Array =>
     fieldsOf((writer) => {
       writeBallot(writer, ZERO);

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StoreServer } from '../../kv/server/store-server.ts';
 import { readEntry } from '../../kv/storage/entry-fields.ts';
-import { FieldReader, readBallot, readCount, roundMaxOf } from '../../kv/storage/fields.ts';
+import { FieldReader, readBallot, readCount } from '../../kv/storage/fields.ts';
 import { times } from '../kit/soak.ts';
 import { createPages } from './answers.ts';
 import { makeCorpus } from './corpus.ts';
@@ -72,7 +72,7 @@ test('control: a store that does not check the shape of calls is ended by them',
 
 test('control: a member that does not validate the entries of a page takes an invalid key', async () => {
   const unchecked = createPages((bytes) => {
-    const reader = new FieldReader(bytes, roundMaxOf(0));
+    const reader = new FieldReader(bytes);
     readBallot(reader);
     readCount(reader);
     return [readEntry(reader)];

@@ -3,13 +3,11 @@
  * changed a little. None may end a process; the store goes on working, which is looked at now and then.
  */
 import assert from 'node:assert/strict';
-import { beatenTerm, beatTerm } from '../../kv/bucket/beats.ts';
 import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
 import { localBucket } from '../../kv/bucket/local.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
-import { noticeTerm } from '../../kv/locks/messages.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { fieldsOf } from '../../kv/storage/fields.ts';
@@ -244,19 +242,6 @@ function samplesFor({ node }: Quorate): unknown[] {
     ...batches,
     // A well-formed configuration of this cluster would be believed, and could stop the store.
     ...membershipTerms(peer, { ...(config as ClusterConfig), cluster: 'another' }),
-    beatTerm({ from: peer, seal, ticket: 1, epoch: b.epoch, number: 1, known: 0 }),
-    beatenTerm({ ticket: 1, place: 0, epoch: b.epoch, number: 1, count: 1, lives: [b] }),
-    noticeTerm('granted', key.value, {
-      life: b,
-      pid: peer,
-      server: peer,
-      id: 1,
-      permits: 1,
-      takeoverMs: 1000,
-      isFenced: false,
-      sinceMs: 0,
-      token: b,
-    }),
     tuple(a('$taken'), peer, 1, 5),
     learnedTerm(1, [{ kind: 'cell', key: key.value, cell }]),
     ...calls.map((request) => tuple(a('$gen_call'), tuple(peer, 1), request)),

@@ -85,7 +85,7 @@ describe('the invariants', () => {
   it('refuse r complete members that all lack a chosen value', () => {
     const { invariants } = judges();
     const [b, cell] = [ballot(1), created(1, ballot(1))];
-    const entry: Entry = { ...NOTHING_HELD, promised: b, acceptedAt: b, cell, acceptedEpoch: 1, seen: [] };
+    const entry: Entry = { ...NOTHING_HELD, promised: b, acceptedAt: b, cell, acceptedEpoch: 1, seen: null };
     invariants.onOffer('k', b, false, cell);
     for (const name of 'ab') invariants.onAccepted('k', entry, member(name));
     const acceptors = first.members.map((one) => createAcceptor(one, false));
@@ -110,7 +110,7 @@ describe('the invariants', () => {
       chosen: false,
       acceptedEpoch: 1,
       floorBefore: ZERO,
-      seen: [],
+      seen: null,
     };
     assert.throws(() => invariants.onAccepted('k', entry, member('a')), Violation);
   });
@@ -126,7 +126,7 @@ describe('the invariants', () => {
         chosen: false,
         acceptedEpoch: 1,
         floorBefore: ZERO,
-        seen: [],
+        seen: null,
       };
       for (const who of first.members.slice(0, 2)) invariants.onAccepted('k', entry, who);
     };

@@ -3,7 +3,7 @@
  * at the first one that breaks the protocol's invariants (PROTOCOL.md, 9). What clients may see of it is
  * judged in `histories.ts`.
  */
-import { historyOf } from '../../kv/paxos/change.ts';
+import { historyOf, newestChange } from '../../kv/paxos/change.ts';
 import { compareBallots, describeBallot, isLower, isZero, sameBallot, ZERO } from '../../kv/paxos/ballot.ts';
 import { quorumSize } from '../../kv/paxos/quorum.ts';
 import { isReset, transferQuorum } from '../../kv/paxos/transfer.ts';
@@ -25,6 +25,26 @@ export class Violation extends Error {}
 /** Whatever else a run throws counts as one too, with where it came from. */
 export function violationOf(error: unknown): string {
   return error instanceof Violation ? error.message : `${String(error)}\n${(error as Error).stack ?? ''}`;
+}
+
+/**
+ * Checks that every change of a key has a higher version than all changes before it (9.11). `chosen` is in ballot order.
+ * Returns the violation, or null. A reset may have lost the earlier versions.
+ */
+export function findStaleVersion(
+  chosen: readonly { readonly b: Ballot; readonly cell: Cell }[],
+  configs: readonly Config[],
+): string | null {
+  const written = chosen.filter(({ cell }) => !isZero(newestChange(cell)));
+  for (const [i, { b, cell }] of written.entries()) {
+    const earlier = written[i - 1];
+    if (earlier === undefined) continue;
+    if (configs.some(({ resetEpoch }) => earlier.b.epoch < resetEpoch && resetEpoch <= b.epoch)) continue;
+    const [from, to] = [newestChange(earlier.cell), newestChange(cell)];
+    if (!sameBallot(from, to) && to.round <= from.round)
+      return `the version did not increase from ${describeBallot(from)} to ${describeBallot(to)}`;
+  }
+  return null;
 }
 
 /** What an acceptor showed before a step. */
@@ -164,12 +184,14 @@ export class Invariants {
       offered.isChosen = true;
   }
 
-  /** At the end of a run: chosen cells form one lineage per key. */
+  /** At the end of a run: chosen cells form one lineage per key, and their versions increase. */
   finish(): void {
     for (const [key, chosen] of this.#chosenByKey()) {
       for (let i = 1; i < chosen.length; i++) {
         this.#checkExtends(key, chosen[i - 1] as Offered, chosen[i] as Offered);
       }
+      const stale = findStaleVersion(chosen, this.configs);
+      if (stale !== null) throw new Violation(`${key}: ${stale}`);
     }
   }
 

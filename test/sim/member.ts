@@ -65,7 +65,7 @@ export class SimulatedMember implements Progress {
     acceptor.floor = this.#store.floor;
     acceptor.clock = acceptor.floor.round;
     for (const [key, entry] of this.#store.entries) {
-      acceptor.keys.set(key, { ...entry, chosen: false, seen: [] });
+      acceptor.keys.set(key, { ...entry, chosen: false, seen: null });
       acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
     }
     this.acceptor = acceptor;
@@ -82,7 +82,7 @@ export class SimulatedMember implements Progress {
   }
 
   onRequest(term: unknown, reply: Reply): void {
-    decodeRequest(term, this.acceptor.clock, (message) => this.#step(message, reply));
+    decodeRequest(term, (message) => this.#step(message, reply));
   }
 
   adopt(config: Config): void {
@@ -238,7 +238,7 @@ export class SimulatedMember implements Progress {
     schedule.after(this.#node.random.between(0, mostMs), () => {
       if (this.#node.member !== this) return;
       const effects: AcceptorEffect[] = [];
-      cores.observe(this.acceptor, key, [ver], effects);
+      cores.observe(this.acceptor, key, ver, effects);
       if (effects.length > 0) {
         this.#world.trace(this.#node.index, 'observes', ver.round, () => `the end of ${key}`);
         invariants.onObservation(key, ver, this.me);

@@ -343,7 +343,7 @@ export class SimulatedNode {
   }
 
   #onReply(term: unknown, from: number): void {
-    const batch = readReplyTerm(term, this.proposer.clock);
+    const batch = readReplyTerm(term);
     if (batch === null) throw new Error('a reply is not one on the wire');
     this.#world.cores.stepClock(this.proposer, batch.clock);
     readReplies(batch, this.proposer.running, (encoded) => {

@@ -19,10 +19,10 @@ export function encodeReply(message: RegisterReply): unknown {
   return replyTerm(0, message.from, message.epoch, message.clock, bytes);
 }
 
-export function decodeRequest(term: unknown, clock: number, take: (message: RegisterRequest) => void): void {
+export function decodeRequest(term: unknown, take: (message: RegisterRequest) => void): void {
   const batch = readRequestTerm(term);
   if (batch === null) throw new Error('a request is not one on the wire');
-  readRequests(batch, clock, (message) => take(withCell(message, decoded)));
+  readRequests(batch, (message) => take(withCell(message, decoded)));
 }
 
 /** Of a reply as `readReplies` gives it. */

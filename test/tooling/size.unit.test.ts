@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import { countCodeLines, measureFolder } from './size.ts';
 
 /**
- * Of all that the protocol needs: rounds, fast values, reads, lifetimes, queues of locks, forgetting, epochs and state
+ * Of all that the protocol needs: rounds, fast values, reads, lifetimes, forgetting, epochs and state
  * transfer, a piece at a time.
  */
-const CORE_LINES_MAX = 1700;
+const CORE_LINES_MAX = 1500;
 
 test('the Paxos core can be read in one sitting', () => {
   const { codeLines } = measureFolder('kv/paxos');

@@ -1,5 +1,6 @@
 /** How long an attempt waits for its replies: one that is slow is not lost, and the next would be no quicker. */
 import { LARGE_BYTES, valueBytes } from '../../key.ts';
+import { isAnswered } from '../../paxos/attempt.ts';
 import type { RegisterReply } from '../../paxos/messages.ts';
 import { countBits, type Operation } from '../../paxos/operation.ts';
 import { PROPOSER_LIMITS, type Proposer, type ProposerLimits } from '../../paxos/proposer-state.ts';
@@ -75,12 +76,12 @@ export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs:
  * Replies wait behind each other. To make an attempt again while large ones arrive would put its value on the wire once
  * more, and the line would never get shorter.
  */
-function waitBehind({ running, config, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
+function waitBehind({ running, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
   const cell = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell : null;
-  if (valueBytes(cell) < LARGE_BYTES || config === null) return;
+  if (valueBytes(cell) < LARGE_BYTES) return;
   for (const operation of running.values()) {
-    const { phase, refused, answeredCount, sentAtMs, wakeAtMs } = operation;
-    const isAsking = (phase === 'reading' || phase === 'preparing') && answeredCount < quorumSize(config.size);
+    const { phase, refused, sentAtMs, wakeAtMs } = operation;
+    const isAsking = (phase === 'reading' || phase === 'preparing') && !isAnswered(operation);
     if (refused === 0 && (isAsking || phase === 'accepting'))
       operation.wakeAtMs = Math.max(wakeAtMs, Math.min(nowMs + limits.attemptMs, sentAtMs + ATTEMPT_MS_MAX));
   }

@@ -21,7 +21,7 @@ function holding(valueBytes: number): Acceptor {
   const b = { epoch: 1, round: 1, proposer: 1 };
   const cell = { ...EMPTY, live: true, created: b, value: 'x'.repeat(valueBytes) };
   const entry = { promised: b, acceptedAt: b, fast: false, cell, chosen: false, acceptedEpoch: 1, floorBefore: ZERO };
-  for (let key = 0; key < KEYS; key++) acceptor.keys.set(`${key}`, { ...entry, seen: [] });
+  for (let key = 0; key < KEYS; key++) acceptor.keys.set(`${key}`, { ...entry, seen: null });
   return acceptor;
 }
 

@@ -104,7 +104,7 @@ test('what was missed is fetched no quicker than the own disk takes it', async (
   const shared = localBucket((await start(t)).node.scheduler, 'PaxosKV') ?? assert.fail();
   const unsynced: (() => void)[] = [];
   const storage = { pendingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };
-  const upkeep = new Upkeep(shared, storage as never, shared.acceptor?.core ?? assert.fail(), () => undefined);
+  const upkeep = new Upkeep(shared, storage as never, shared.acceptor?.core ?? assert.fail());
   t.after(() => upkeep.close());
   for (let i = 0; i < 1000; i++) upkeep.fetchLater(accepted('key', encodeKey(i)), ZERO);
   await until(() => upkeep.size < 1000);

@@ -1,28 +1,17 @@
 /** The bytes inside of the store's messages count into what a message may cost, as terms do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { beatenTerm, readBeaten } from '../../../kv/bucket/beats.ts';
 import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
 import { readPart } from '../../../kv/bucket/listing.ts';
 import { decodeKey } from '../../../kv/key.ts';
-import { firstConfig } from '../../../kv/membership/config.ts';
+import { FIRST_ROUND_MAX, firstConfig } from '../../../kv/membership/config.ts';
 import { assertVersion, readConfig } from '../../../kv/membership/messages.ts';
-import { ZERO } from '../../../kv/paxos/ballot.ts';
-import { roundMaxOf } from '../../../kv/storage/fields.ts';
+import { ROUND_MAX } from '../../../kv/storage/fields.ts';
 import { assertKey } from '../../../kv/storage/storable.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { LogLimit } from '../../../runtime/node/log-limit.ts';
 
-test('a list of millions is refused before it is made', () => {
-  const read = (count: number): unknown => {
-    const lives = Array.from({ length: count }, () => ZERO);
-    return readBeaten(beatenTerm({ ticket: 1, place: 0, epoch: 1, number: 1, count, lives }));
-  };
-  assert.ok(read(1000));
-  assert.throws(() => read(3_000_000), { code: 'bad_frame' });
-});
-
-test('so is one that does not say its length', () => {
+test('a list with millions of elements is refused before it is built', () => {
   assert.equal(readPart(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
   assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
   assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);
@@ -51,6 +40,7 @@ test('what is quoted of a refused message is short, and so is all that names a c
   assert.deepEqual([limit.admits(`${long} 1`), limit.admits(`${long} 2`)], [true, false]);
 });
 
-test('from the highest round that is taken a member can count on', () => {
-  for (const clock of [0, roundMaxOf(0)]) assert.ok(Number.isSafeInteger(roundMaxOf(clock) + 2 ** 50));
+test('a member can count on from the highest round that it takes, and from the highest first round', () => {
+  assert.ok(Number.isSafeInteger(ROUND_MAX + 2 ** 50));
+  assert.ok(FIRST_ROUND_MAX + 2 ** 48 < ROUND_MAX);
 });

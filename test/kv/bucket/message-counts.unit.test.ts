@@ -29,7 +29,7 @@ class Counts {
       Object.assign(proposer.core, { limits: { ...proposer.core.limits, ...PATIENT } });
       const onRequests = acceptor.onRequests.bind(acceptor);
       acceptor.onRequests = (batch: RequestBatch) => {
-        readRequests(batch, acceptor.core.clock, ({ kind }) => {
+        readRequests(batch, ({ kind }) => {
           this.requests[kind] = (this.requests[kind] ?? 0) + 1;
         });
         return onRequests(batch);

@@ -11,9 +11,9 @@ import {
   requestTerm,
 } from '../../../kv/bucket/wire.ts';
 import { nextConfig } from '../../../kv/membership/config.ts';
-import { tokenOf, ZERO } from '../../../kv/paxos/ballot.ts';
+import { ZERO } from '../../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, Config, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
-import { fieldsOf, ROUNDS_AHEAD_MAX } from '../../../kv/storage/fields.ts';
+import { fieldsOf, ROUND_MAX } from '../../../kv/storage/fields.ts';
 import type { TermWriter } from '../../../runtime/codec/term-writer.ts';
 import { decodeTerm, encodeTerm } from '../../../runtime/codec/terms.ts';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -45,7 +45,7 @@ const changed: Cell = {
   historyCut: { epoch: 1, round: 1, proposer: 1 },
 };
 
-const guard = { lock: 'm\0\0\0\u0001k', token: tokenOf(older) };
+const guard = { lock: 'm\0\0\0\u0001k', token: 2 ** 51 };
 
 const requests: RegisterRequest[] = [
   { kind: 'prepare', epoch: 3, key: 'plain', ballot: b, fast: null },
@@ -62,7 +62,7 @@ const requests: RegisterRequest[] = [
 ];
 
 const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, floorBefore: older };
-const seen = [{ life: older }, { life: b }];
+const seen = older;
 const answer = { from: 2, epoch: 3, ballot: b, clock: 99 };
 const config: Config = nextConfig(configOf(3), { kind: 'destroy', bucket: 'old' });
 const replies: RegisterReply[] = [
@@ -72,7 +72,7 @@ const replies: RegisterReply[] = [
     kind: 'promise',
     ...answer,
     ...holding,
-    seen: [],
+    seen: null,
     cell: null,
     acceptedAt: ZERO,
     fast: false,
@@ -102,14 +102,14 @@ test('requests arrive as they were sent, many in one message', () => {
   const batch = readRequestTerm(travel(requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes)));
   assert.ok(batch !== null && batch.from.equals(pid));
   const arrived: RegisterRequest[] = [];
-  readRequests(batch, 40, (request) => arrived.push(request));
+  readRequests(batch, (request) => arrived.push(request));
   assert.equal(arrived.length, requests.length);
   for (const [i, request] of requests.entries()) assert.deepEqual(arrived[i], request);
 });
 
 test('replies arrive as they were sent', () => {
   const bytes = bytesOf((writer) => replies.forEach((reply) => pushReply(writer, reply)));
-  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)), 40);
+  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)));
   assert.ok(batch);
   const arrived: RegisterReply[] = [];
   readReplies(batch, new Map([[b.round, { ballot: b }]]), (reply) => arrived.push(reply));
@@ -124,7 +124,7 @@ test('a member that took the fast cell answers with two numbers', () => {
 test('votes for rounds that are over are left out, what a reply says about epochs is not', () => {
   const late: RegisterReply = { kind: 'accepted', ...answer, ballot: { ...b, round: 50 } };
   const bytes = bytesOf((writer) => [...replies, late].forEach((reply) => pushReply(writer, reply)));
-  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)), 40);
+  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)));
   assert.ok(batch);
   const arrived: RegisterReply[] = [];
   readReplies(batch, new Map([[50, { ballot: { ...b, round: 50 } }]]), (reply) => arrived.push(reply));
@@ -138,26 +138,26 @@ test('votes for rounds that are over are left out, what a reply says about epoch
   );
 });
 
-/** A message of one request or reply, and how it is read; `clock` is the reader's. */
+/** A message of one request or reply, and how it is read. */
 interface Message {
   readonly name: string;
   readonly term: unknown;
-  read(term: unknown, clock: number): unknown;
+  read(term: unknown): unknown;
 }
 
 const question = new Map([[b.round, { ballot: b }]]);
 
-function readOneRequest(term: unknown, clock: number): unknown {
+function readOneRequest(term: unknown): unknown {
   const batch = readRequestTerm(term);
   const arrived: unknown[] = [];
-  if (batch !== null) readRequests(batch, clock, (request) => arrived.push(request));
+  if (batch !== null) readRequests(batch, (request) => arrived.push(request));
   return arrived[0] ?? null;
 }
 
-function readOneReply(term: unknown, clock: number): unknown {
-  const batch = readReplyTerm(term, clock);
+function readOneReply(term: unknown, asked = question): unknown {
+  const batch = readReplyTerm(term);
   const arrived: unknown[] = [];
-  if (batch !== null) readReplies(batch, question, (reply) => arrived.push(reply));
+  if (batch !== null) readReplies(batch, asked, (reply) => arrived.push(reply));
   return arrived[0] ?? null;
 }
 
@@ -204,11 +204,11 @@ function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]
 test('nothing malformed comes through: every part of every message spoilt, cut or added', () => {
   let refused = 0;
   for (const { name, term, read } of messages) {
-    assert.notEqual(read(term, 40), null, name);
+    assert.notEqual(read(term), null, name);
     for (const [spoiled, path] of spoilt(term)) {
       let came: unknown = null;
       try {
-        came = read(spoiled, 40);
+        came = read(spoiled);
       } catch (error) {
         assert.ok(hasCode(error, 'bad_frame'), String(error));
       }
@@ -219,19 +219,13 @@ test('nothing malformed comes through: every part of every message spoilt, cut o
   assert.ok(refused > 500, String(refused));
 });
 
-test('a round too far above the own clock is malformed wherever it stands, and fine where there is no clock yet', () => {
-  const far = 100 + ROUNDS_AHEAD_MAX + 1;
-  const high: Ballot = { epoch: 3, round: far, proposer: P };
-  const late = new Map([[far, { ballot: high, fastCell: null }]]);
-  const readLate = (term: unknown, clock: number): unknown => {
-    const batch = readReplyTerm(term, clock);
-    const arrived: unknown[] = [];
-    if (batch !== null) readReplies(batch, late, (reply) => arrived.push(reply));
-    return arrived[0] ?? null;
-  };
+/** One message for each place in which a round can stand. */
+function messagesWith(round: number): Message[] {
+  const high: Ballot = { epoch: 3, round, proposer: P };
+  const readLate = (term: unknown): unknown => readOneReply(term, new Map([[round, { ballot: high }]]));
   const inCell = (cell: Cell): Message =>
     requestMessage({ kind: 'accept', epoch: 3, key: 'a', ballot: b, cell, next: null });
-  const all: Message[] = [
+  return [
     requestMessage({ kind: 'read', epoch: 3, key: 'a', ballot: high }),
     requestMessage({ kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: fresh, next: high }),
     inCell({ ...changed, created: high }),
@@ -239,37 +233,34 @@ test('a round too far above the own clock is malformed wherever it stands, and f
     inCell({ ...changed, history: [b, high] }),
     inCell({ ...changed, bind: { ...bind, key: { key: 'k', created: high } } }),
     { ...replyMessage({ kind: 'accepted', ...answer, ballot: high }), read: readLate },
-    replyMessage({ kind: 'accepted', ...answer, clock: far }),
+    replyMessage({ kind: 'accepted', ...answer, clock: round }),
     replyMessage({ kind: 'nack', ...answer, promised: high, floor: ZERO }),
     replyMessage({ kind: 'nack', ...answer, promised: older, floor: high }),
     replyMessage({ kind: 'state', ...answer, ...holding, acceptedAt: high }),
     replyMessage({ kind: 'state', ...answer, ...holding, floorBefore: high }),
   ];
-  for (const { name, term, read } of all) {
-    assert.throws(
-      () => read(term, 100),
-      (error) => hasCode(error, 'bad_frame'),
-      name,
-    );
-    assert.notEqual(read(term, 101), null, name);
-    assert.notEqual(read(term, 0), null, name);
-  }
+}
+
+test('a round above the maximum is malformed wherever it stands', () => {
+  for (const { name, term, read } of messagesWith(ROUND_MAX)) assert.notEqual(read(term), null, name);
+  for (const { name, term, read } of messagesWith(ROUND_MAX + 1))
+    assert.throws(() => read(term), { code: 'bad_frame' }, name);
 });
 
 test('another version is refused, other messages are not batches', () => {
   const isBad = (error: unknown): boolean => hasCode(error, 'bad_frame') && String(error).includes('version 1');
   for (const { term, read } of messages) {
     const fields = (term as readonly unknown[]).slice(1);
-    assert.throws(() => read(tuple(1, ...fields), 40), isBad);
+    assert.throws(() => read(tuple(1, ...fields)), isBad);
   }
   assert.equal(readRequestTerm('hello'), null);
-  assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array()), 40), null);
+  assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array())), null);
 });
 
 test('a cell in a reply is judged as one in a request', () => {
   const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
   for (const kind of ['promise', 'state'] as const) {
     const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });
-    assert.throws(() => readOneReply(term, 0), /a key that is none/);
+    assert.throws(() => readOneReply(term), /a key that is none/);
   }
 });

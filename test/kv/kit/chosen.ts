@@ -13,5 +13,5 @@ export const CHOSEN: Entry = {
   chosen: true,
   acceptedEpoch: 1,
   floorBefore: ZERO,
-  seen: [],
+  seen: null,
 };

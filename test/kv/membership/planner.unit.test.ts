@@ -63,7 +63,7 @@ function statusOf(config: ClusterConfig | null, number: number, changes: Changes
 /** The plan of each of the nodes. */
 function plansOf(config: ClusterConfig | null, nodes: Nodes, facts: Partial<Facts> = {}): Plan[] {
   const all = Object.entries(nodes).map(([number, changes]) => statusOf(config, Number(number), changes));
-  const common = { config, join: [], discoveryMs: 0, takeoverMs: 1000, destroy: null, ...facts };
+  const common = { config, join: [], discoveryMs: 0, leaseMs: 1000, destroy: null, ...facts };
   return all.map((me) => planNext({ ...common, nodes: [me, ...all.filter((other) => other !== me)] }));
 }
 
@@ -168,7 +168,7 @@ test('initial members bootstrap in turn, after an existing cluster has had time 
 });
 
 test('a memory cluster starts empty only after lock holders have had time to stop', () => {
-  assert.equal(proposalsOf(MEMORY, { 1: LOST, 2: LOST, 3: LOST }, { takeoverMs: 7000 })[0]?.delayMs, 7000);
+  assert.equal(proposalsOf(MEMORY, { 1: LOST, 2: LOST, 3: LOST }, { leaseMs: 7000 })[0]?.delayMs, 7000);
 });
 
 test('a new member copies the tables before its step, and a renamed member does not', () => {

@@ -15,7 +15,7 @@ const SETTINGS: Settings = {
   join: [],
   mayBootstrap: true,
   replaceAfterMs: Infinity,
-  takeoverMs: 1000,
+  leaseMs: 1000,
   buckets: [],
 };
 
@@ -118,7 +118,15 @@ class Machines {
     const random = (): number => this.#random.unit();
     // No save fails here, so the saved state is never read.
     const saved = createHardState('', '', 'disk');
-    return { nowMs: this.#nowMs, saved, tables: [], effects: [], random, newId: () => String(random()) };
+    return {
+      nowMs: this.#nowMs,
+      systemMs: this.#nowMs,
+      saved,
+      tables: [],
+      effects: [],
+      random,
+      newId: () => String(random()),
+    };
   }
 }
 

@@ -42,7 +42,7 @@ function takeDown(cluster: SmallCluster, proposer: number, members: readonly num
 function putToBeErased(cluster: SmallCluster): Ballot {
   const put = cluster.finish(0, createPut('k', 1, BOUND));
   assert.ok(put.kind === 'ok' && put.cell !== null);
-  for (const acceptor of cluster.acceptors) observe(acceptor, 'k', [put.cell.created], []);
+  for (const acceptor of cluster.acceptors) observe(acceptor, 'k', put.cell.created, []);
   return put.cell.created;
 }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { stepAcceptor, type Acceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
-import { tokenOf, ZERO } from '../../../kv/paxos/ballot.ts';
+import { ZERO } from '../../../kv/paxos/ballot.ts';
 import {
   eraseChange,
   isForgettable,
@@ -23,7 +23,7 @@ import type { Ballot, Cell, Guard, Lifetime } from '../../../kv/paxos/messages.t
 const DAY_MS = 86_400_000;
 const BOUND: Lifetime = { pid: null, node: 'm', key: null, until: null };
 const ballot = (r: number): Ballot => ({ epoch: 1, round: r, proposer: 1 });
-const guardOf = (round: number, lock = 'lock'): Guard => ({ lock, token: tokenOf(ballot(round)) });
+const guardOf = (round: number, lock = 'lock'): Guard => ({ lock, token: round });
 const set = (value: unknown): Change => writeChange('any', value, 'kept');
 
 /** A key that is changed again and again, at one system time. */
@@ -125,7 +125,7 @@ describe('members', () => {
     const cluster = new SmallCluster(3, { forgets: true });
     const count = (): number => cluster.acceptors.filter(({ keys }) => keys.size > 0).length;
     const end = (life: Ballot, systemMs: number): Cell | null => {
-      for (const acceptor of cluster.acceptors) observe(acceptor, 'k', [life], []);
+      for (const acceptor of cluster.acceptors) observe(acceptor, 'k', life, []);
       const ended = cluster.finish(1, createErase('k', life, { systemMs }));
       assert.ok(ended.kind === 'ok');
       return ended.cell;

@@ -52,21 +52,21 @@ describe('lifetimes at one acceptor', () => {
     const acceptor = member();
     take(acceptor, 'k', ballot(1), cellOf(1, ballot(1), bind));
     const effects: AcceptorEffect[] = [];
-    observe(acceptor, 'k', [ballot(7)], effects);
+    observe(acceptor, 'k', ballot(7), effects);
     assert.deepEqual(effects, []);
-    observe(acceptor, 'k', [ballot(1)], effects);
+    observe(acceptor, 'k', ballot(1), effects);
     assert.deepEqual(effects, [{ kind: 'eraseSoon', key: 'k', life: ballot(1) }]);
-    assert.deepEqual(acceptor.keys.get('k')?.seen, [{ life: ballot(1) }]);
+    assert.deepEqual(acceptor.keys.get('k')?.seen, ballot(1));
     take(acceptor, 'k', ballot(2), EMPTY);
     take(acceptor, 'k', ballot(3), cellOf(2, ballot(3), bind));
-    assert.deepEqual(acceptor.keys.get('k')?.seen, []);
+    assert.deepEqual(acceptor.keys.get('k')?.seen, null);
   });
 
   it('an observation of the lifetime before counts neither at a member nor in a decision once there is another one', () => {
     const acceptor = member();
     const first = cellOf(1, ballot(1), bind);
     take(acceptor, 'k', ballot(1), first);
-    observe(acceptor, 'k', [ballot(1)], []);
+    observe(acceptor, 'k', ballot(1), []);
     const { draft } = touchChange({ ...bind, node: 'other' })(
       makeCell({ ...first, once: false }, null, ballot(1)),
       ballot(2),
@@ -74,9 +74,9 @@ describe('lifetimes at one acceptor', () => {
     const touched = makeCell(draft as Draft, first, ballot(2));
     assert.ok(sameBallot(touched.created, first.created) && touched.value === 1);
     take(acceptor, 'k', ballot(2), touched);
-    assert.deepEqual(acceptor.keys.get('k')?.seen, []);
+    assert.deepEqual(acceptor.keys.get('k')?.seen, null);
     const effects: AcceptorEffect[] = [];
-    observe(acceptor, 'k', [ballot(1)], effects);
+    observe(acceptor, 'k', ballot(1), effects);
     assert.deepEqual(effects, []);
     assert.equal(eraseChange(ballot(1))(touched, ballot(3)).draft, null);
     assert.notEqual(eraseChange(ballot(2))(touched, ballot(3)).draft, null);
@@ -114,10 +114,10 @@ describe('lifetimes at one acceptor', () => {
     };
     for (const [key, lifetime] of Object.entries(lifetimes)) {
       take(acceptor, key, ballot(2), cellOf(1, ballot(2), lifetime));
-      observe(acceptor, key, [ballot(2)], []);
+      observe(acceptor, key, ballot(2), []);
     }
     withdrawObservations(acceptor);
-    const observed = [...acceptor.keys].filter(([, { seen }]) => seen.length > 0).map(([key]) => key);
+    const observed = [...acceptor.keys].filter(([, { seen }]) => seen !== null).map(([key]) => key);
     assert.deepEqual(observed, ['node']);
   });
 

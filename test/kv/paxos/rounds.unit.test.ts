@@ -195,7 +195,7 @@ describe('operations that meet trouble', () => {
     const bind = { pid: null, node: 'gone', key: null, until: null };
     const put = cluster.finish(0, createPut('k', 1, bind));
     assert.ok(put.kind === 'ok' && put.cell !== null);
-    observe(cluster.acceptors[0] as Acceptor, 'k', [put.cell.created], []);
+    observe(cluster.acceptors[0] as Acceptor, 'k', put.cell.created, []);
     assert.equal(cluster.finish(0, createErase('k', put.cell.created)).kind, 'gave_up');
     assert.equal(valueOf(cluster.finish(1, createRead('k'))), 1);
   });
@@ -317,7 +317,7 @@ describe('operations that meet trouble', () => {
     const bind = { pid: null, node: 'gone', key: null, until: null };
     const put = cluster.finish(0, createPut('k', 1, bind));
     assert.ok(put.kind === 'ok' && put.cell !== null);
-    for (const member of [0, 1, 2]) observe(cluster.acceptors[member] as Acceptor, 'k', [put.cell.created], []);
+    for (const member of [0, 1, 2]) observe(cluster.acceptors[member] as Acceptor, 'k', put.cell.created, []);
     cluster.finish(1, createErase('k', put.cell.created));
     for (const acceptor of cluster.acceptors) assert.equal(acceptor.keys.has('k'), false);
     const again = cluster.finish(2, createPut('k', 2, null));

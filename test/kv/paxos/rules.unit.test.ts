@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createAcceptor, stepAcceptor } from '../../../kv/paxos/acceptor.ts';
-import { compareBallots, tokenOf, ZERO } from '../../../kv/paxos/ballot.ts';
+import { compareBallots, ZERO } from '../../../kv/paxos/ballot.ts';
 import {
   EMPTY,
   eraseChange,
@@ -61,7 +61,6 @@ describe('ballots', () => {
     for (let i = 1; i < ascending.length; i++) {
       const [low, high] = [ascending[i - 1] as Ballot, ascending[i] as Ballot];
       assert.ok(compareBallots(low, high) < 0 && compareBallots(high, low) > 0);
-      assert.ok(tokenOf(low) < tokenOf(high) && tokenOf(low).length === tokenOf(high).length);
     }
   });
 
@@ -113,13 +112,14 @@ describe('an acceptor', () => {
     assert.deepEqual(acceptor.keys.get('k')?.promised, ballot(9));
   });
 
-  it('refuses ballots below its floor for keys it does not know, by whole ballots', () => {
+  it('refuses ballots below its floor for keys it does not know', () => {
     const acceptor = newAcceptor();
     acceptor.floor = ballot(5, 0, 2);
     acceptor.epoch = 2;
+    const low = ballot(4, 1, 2);
     const old = { ...accept(ballot(9), cellOf('x', ballot(9))), epoch: 2 };
     assert.equal(send(acceptor, old)?.kind, 'nack');
-    assert.equal(send(acceptor, { ...prepare(ballot(9), cellOf('x', ballot(9))), epoch: 2 })?.kind, 'nack');
+    assert.equal(send(acceptor, { ...prepare(low, cellOf('x', low)), epoch: 2 })?.kind, 'nack');
     assert.equal(acceptor.keys.size, 0);
     const later = ballot(5, 1, 2);
     assert.equal(send(acceptor, { ...accept(later, cellOf('x', later)), epoch: 2 })?.kind, 'accepted');
@@ -246,7 +246,7 @@ describe('a plain read', () => {
 describe('the decision of a proposer', () => {
   const config = configOf(3);
   const promised = (holding: Holding, more: Partial<Promised> = {}): Promised => {
-    return { kind: 'promise', from: 0, epoch: 1, ballot: ballot(9), clock: 9, seen: [], ...holding, ...more };
+    return { kind: 'promise', from: 0, epoch: 1, ballot: ballot(9), clock: 9, seen: null, ...holding, ...more };
   };
   const put = (offers: Deciding['offers'] = []): Deciding => {
     return { kind: 'put', change: putChange('mine', null), life: null, ballot: ballot(99), offers };
@@ -332,7 +332,7 @@ describe('the decision of a proposer', () => {
   it('an erase needs the own observations of a quorum, and gives the cell to members that lack it', () => {
     const v = ballot(3);
     const x = makeCell({ live: true, value: 'x', bind: { pid: null, node: 'n', key: null, until: null } }, null, v);
-    const seen = [{ life: v }];
+    const seen = v;
     const erase: Deciding = { kind: 'erase', change: eraseChange(v), life: v, ballot: ballot(99), offers: [] };
     const both = [promised(classic(3, x), { seen }), promised(classic(3, x), { seen })];
     const decision = decide(erase, both, config);
@@ -341,7 +341,7 @@ describe('the decision of a proposer', () => {
     assert.deepEqual(one, { kind: 'done', outcome: { kind: 'gave_up' } });
     const lacking = decide(erase, [promised(classic(3, x), { seen }), promised(NOTHING_HELD)], config);
     assert.ok(lacking.kind === 'write' && lacking.cell === x && lacking.outcome.kind === 'gave_up');
-    const otherLife = [{ life: ballot(2) }];
+    const otherLife = ballot(2);
     const stale = [promised(classic(3, x), { seen: otherLife }), promised(classic(3, x), { seen: otherLife })];
     assert.equal(decide(erase, stale, config).kind, 'done');
   });
@@ -366,11 +366,11 @@ describe('a proposer', () => {
     for (const kind of ['taken', 'promise'] as const) {
       stepReply(
         proposer,
-        { kind, from: 1, epoch: 1, ballot: change.ballot, clock: 1, ...NOTHING_HELD, seen: [] },
+        { kind, from: 1, epoch: 1, ballot: change.ballot, clock: 1, ...NOTHING_HELD, seen: null },
         1,
         [],
       );
-      assert.equal(change.answeredCount, kind === 'promise' ? 1 : 0);
+      assert.equal(change.answered, kind === 'promise' ? 0b10 : 0);
     }
   });
 });

@@ -87,19 +87,17 @@ test('a batch whose sync failed survives a power loss once a recovery has read i
 });
 
 for (const source of ['the log', 'a checkpoint']) {
-  test(`entries, chosen flags, the floor and abandoned lock requests are recovered from ${source}`, async () => {
+  test(`entries, chosen flags and the floor are recovered from ${source}`, async () => {
     const member = await StoredMember.create();
     const table = member.table('bucket');
     const ballot = member.set('bucket', 'chosen', 'a');
     Object.assign(table.acceptor.keys.get('chosen') ?? {}, { chosen: true });
     member.storage.record(table, { kind: 'chosen', key: 'chosen', acceptedAt: ballot });
-    table.addDoubt('n2@host', ballot, 0);
-    member.storage.record(table, { kind: 'doubt', node: 'n2@host', life: ballot });
     member.set('bucket', 'accepted', 'b');
     member.purge('bucket', 'purged');
     const contents = (): unknown => {
-      const { acceptor, doubts } = member.table('bucket');
-      return [new Map(acceptor.keys), acceptor.floor, acceptor.clock, doubts];
+      const { acceptor } = member.table('bucket');
+      return [new Map(acceptor.keys), acceptor.floor, acceptor.clock];
     };
     const before = contents();
     if (source === 'a checkpoint') await compact(member);

@@ -81,7 +81,7 @@ export class StoredMember {
     const [table, ballot] = [this.table(bucket), this.#nextBallot()];
     const cell = makeCell({ live: true, value, bind: null }, null, ballot);
     const ballots = { promised: ballot, acceptedAt: ballot, floorBefore: ZERO };
-    const entry: Entry = { ...ballots, cell, fast: false, chosen: false, acceptedEpoch: 1, seen: [] };
+    const entry: Entry = { ...ballots, cell, fast: false, chosen: false, acceptedEpoch: 1, seen: null };
     table.acceptor.keys.set(key, entry);
     table.acceptor.clock = ballot.round;
     this.storage.record(table, { kind: 'entry', key, entry });

@@ -75,7 +75,7 @@ test('a watch begins with the present value, and tells every change on every nod
     for (const watching of all) assert.deepEqual(await told(watching), ['config', 0]);
     for (let i = 1; i <= 30; i++) await nodes[i % 3]?.node.run(() => kv.update<number>('config', add));
     for (const watching of all) {
-      let last = '';
+      let last = 0;
       for (let i = 1; i <= 30; i++) {
         const event = await next(watching);
         assert.ok(event.kind === 'value' && event.value === i && event.token > last, JSON.stringify(i));

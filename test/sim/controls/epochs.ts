@@ -24,8 +24,8 @@ export const EPOCH_CONTROLS: readonly Control[] = [
       },
       {
         module: 'acceptor',
-        from: "kind: 'accepted',\n        from: acceptor.place,\n        epoch: acceptor.epoch,",
-        to: `kind: 'accepted',\n        from: ${PLACE_THEN},\n        epoch: m.epoch,`,
+        from: "kind: 'accepted', from, epoch,",
+        to: `kind: 'accepted', from: ${PLACE_THEN}, epoch: m.epoch,`,
       },
       {
         module: 'acceptor',
@@ -48,33 +48,37 @@ export const EPOCH_CONTROLS: readonly Control[] = [
         from: 'if (a.epoch !== b.epoch)\n        return a.epoch - b.epoch;\n    if (a.round !== b.round)\n        return a.round - b.round;',
         to: 'if (a.round !== b.round)\n        return a.round - b.round;\n    if (a.epoch !== b.epoch)\n        return a.epoch - b.epoch;',
       },
-      {
-        module: 'ballot',
-        from: 'if (a.epoch !== b.epoch)\n        return a.epoch < b.epoch;\n    if (a.round !== b.round)\n        return a.round < b.round;',
-        to: 'if (a.round !== b.round)\n        return a.round < b.round;\n    if (a.epoch !== b.epoch)\n        return a.epoch < b.epoch;',
-      },
     ],
   },
   {
     name: 'floor-by-round',
-    rule: 'a floor is a whole ballot and not a round',
-    replacements: [
-      {
-        module: 'decide',
-        from: 'isLower(oldest.ballot, reply.floorBefore)',
-        to: 'oldest.ballot.round < reply.floorBefore.round',
-      },
-      {
-        module: 'acceptor',
-        from: 'if (isLower(m.ballot, acceptor.floor))\n            return nack(acceptor, m.ballot, acceptor.floor, effects);\n        entry =',
-        to: 'if (m.ballot.round < acceptor.floor.round)\n            return nack(acceptor, m.ballot, acceptor.floor, effects);\n        entry =',
-      },
-      {
-        module: 'acceptor',
-        from: 'if (isLower(m.ballot, acceptor.floor))\n            return nack(acceptor, m.ballot, acceptor.floor, effects);\n        const entry =',
-        to: 'if (m.ballot.round < acceptor.floor.round)\n            return nack(acceptor, m.ballot, acceptor.floor, effects);\n        const entry =',
-      },
-    ],
+    rule: 'a retry compares its offer with the whole floor, because a reset raises only the epoch',
+    seeds: { scenario: 'amnesia/c2p4k2.all', most: 300 },
+    replacements: one(
+      'decide',
+      'isLower(oldest.ballot, reply.floorBefore)',
+      'oldest.ballot.round < reply.floorBefore.round',
+    ),
+  },
+  {
+    name: 'round-below-acceptance',
+    rule: 'a Prepare of a later epoch needs a higher round than the acceptance',
+    replacements: one('acceptor', 'acceptedAt.round + (fast && m.fast !== null ? 0 : 1)', '0'),
+  },
+  {
+    name: 'round-below-floor',
+    rule: 'a Prepare of a later epoch for an unknown key needs the round of the floor',
+    replacements: one('acceptor', 'm.ballot.round < acceptor.floor.round', 'isLower(m.ballot, acceptor.floor)'),
+  },
+  {
+    name: 'round-below-floor-before',
+    rule: 'a Prepare of a later epoch needs the round of the floor that the entry was created with',
+    replacements: one('acceptor', 'Math.max(floorBefore.round,', 'Math.max(0,'),
+  },
+  {
+    name: 'floor-round-decreases',
+    rule: 'a floor keeps its round when it moves to a later epoch',
+    replacements: one('ballot', 'higher.round >= lower.round', 'true'),
   },
   {
     name: 'joiner-votes-blank',
@@ -146,7 +150,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'floor-not-transferred',
     rule: 'a state transfer passes on the highest floor of its sources',
-    replacements: one('transfer', 'maxBallot(acceptor.floor, state.floor)', 'acceptor.floor'),
+    replacements: one('transfer', 'maxFloor(acceptor.floor, state.floor)', 'acceptor.floor'),
   },
   {
     name: 'unlisted-keys-skipped',

@@ -51,8 +51,8 @@ export const ROUND_CONTROLS: readonly Control[] = [
     seeds: { scenario: 'one-configuration', most: 100 },
     replacements: one(
       'decide',
-      'countObservations(life, replies) >= quorumSize(config.size)',
-      'countObservations(life, replies) >= 1',
+      'countObservations(operation.life, replies) < quorumSize(config.size)',
+      'countObservations(operation.life, replies) < 1',
     ),
   },
   {
@@ -116,8 +116,8 @@ export const ROUND_CONTROLS: readonly Control[] = [
     seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: one(
       'attempt',
-      'operation.acceptedCount === config.members.length',
-      'operation.acceptedCount >= quorumSize(config.size)',
+      'countBits(operation.accepted) === config.members.length',
+      'countBits(operation.accepted) >= quorumSize(config.size)',
     ),
   },
   {
@@ -132,8 +132,8 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: [
       {
         module: 'acceptor',
-        from: 'if (isLower(m.ballot, acceptor.floor))\n            return nack(acceptor, m.ballot, acceptor.floor, effects);\n        const entry =',
-        to: 'const entry =',
+        from: 'if (m.ballot.round < acceptor.floor.round)',
+        to: 'if (false)',
       },
     ],
   },
@@ -226,7 +226,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
         from: 'const { key, ballot: b, cell, next } = operation;',
         to:
           'const { key, ballot: b, cell, next } = operation;\n' +
-          'if (next !== null && operation.acceptedCount === 1) rememberPrepared(proposer, key, { next, cell });',
+          'if (next !== null && countBits(operation.accepted) === 1) rememberPrepared(proposer, key, { next, cell });',
       },
     ],
   },
@@ -254,6 +254,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
       'operation.okCount === config.members.length) {',
       'operation.okCount >= Math.ceil((3 * config.size) / 4)) {',
     ),
+  },
+  {
+    name: 'shared-round',
+    rule: 'a Prepare needs a higher round than the acceptance, unless both are fast',
+    replacements: one('acceptor', '(fast && m.fast !== null ? 0 : 1)', '0'),
   },
   {
     name: 'read-across-forgetting',

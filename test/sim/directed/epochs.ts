@@ -34,7 +34,74 @@ function replace(stage: Stage, leaving: string, joining: string): void {
   stage.decide({ kind: 'replace', id: leaving, member: memberOf(joining) });
 }
 
+/** X puts the key at round 101, and all members purge it. */
+function putAndPurge(stage: Stage): void {
+  stage.proposer('X', 100);
+  stage.put('X', true);
+  stage.round('X', 'ABC');
+  purge(stage, 'W', 'ABC', 110);
+}
+
+/** Moves to an epoch with the same members, none of which needs a state transfer. */
+function nextEpoch(stage: Stage): void {
+  stage.decide({ kind: 'destroy', bucket: 'another' });
+  stage.adopt('ABC');
+}
+
+/** A new proposer writes the key. Its first attempt has the round of `clock` plus one. */
+function writeFrom(stage: Stage, kind: 'put' | 'change', clock = 0): void {
+  stage.proposer('Y', clock);
+  stage[kind]('Y');
+  stage.round('Y', 'ABC');
+  stage.retry('Y');
+  stage.round('Y', 'ABC');
+}
+
 export const EPOCH_SCRIPTS: readonly Script[] = [
+  {
+    control: 'round-below-acceptance',
+    story: 'X is chosen at round 101; a new proposer changes the key at round 1 of the next epoch',
+    members: 'ABC',
+    steps: (stage) => {
+      putClassic(stage, 'X', 'AB', 'AB', 100);
+      nextEpoch(stage);
+      writeFrom(stage, 'change');
+    },
+  },
+  {
+    control: 'round-below-floor',
+    story: 'X is chosen at round 101 and purged; a new proposer puts the key at round 1 of the next epoch',
+    members: 'ABC',
+    steps: (stage) => {
+      putAndPurge(stage);
+      nextEpoch(stage);
+      writeFrom(stage, 'put');
+    },
+  },
+  {
+    control: 'round-below-floor-before',
+    story: 'X is purged, and V leaves promises on the key; a new proposer puts it at round 1 of the next epoch',
+    members: 'ABC',
+    steps: (stage) => {
+      putAndPurge(stage);
+      stage.proposer('V', 120);
+      stage.extend('V');
+      stage.round('V', 'ABC');
+      nextEpoch(stage);
+      writeFrom(stage, 'put');
+    },
+  },
+  {
+    control: 'floor-round-decreases',
+    story: 'X is purged at round 111; another key is purged at round 3 of the next epoch; Y puts the key at round 11',
+    members: 'ABC',
+    steps: (stage) => {
+      putAndPurge(stage);
+      nextEpoch(stage);
+      stage.purgeOtherKey('ABC', 3);
+      writeFrom(stage, 'put', 10);
+    },
+  },
   {
     control: 'inherited-unpromised',
     story: 'D merges X from A before the Accept comes; Z is chosen at B and D; the next change of X overwrites it',
@@ -42,7 +109,8 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     steps: (stage) => {
       replace(stage, 'C', 'D');
       stage.adopt('ABD');
-      for (const name of 'XZ') stage.proposer(name, 19);
+      stage.proposer('X', 19);
+      stage.proposer('Z', 20);
       stage.change('X');
       for (let i = 0; i < 2; i++) stage.read('X'); // its next ballot is some rounds ahead
       stage.deliver('X', 'AB', 'prepare');
@@ -93,29 +161,6 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.retry('Y');
       stage.round('Y', 'BD');
       look(stage, 'Z', 'AB');
-    },
-  },
-  {
-    control: 'floor-by-round',
-    story:
-      'X is applied at 1.9; epoch 2 begins with low rounds: erased and forgotten, floor 2.2; the retry of X compares 2 with 9',
-    members: 'ABC',
-    steps: (stage) => {
-      stage.proposer('X', 8);
-      stage.put('X', true);
-      stage.deliverSilently('X', 'ABC', 'prepare');
-      look(stage, 'V', 'ABC', 9);
-      replace(stage, 'C', 'D');
-      stage.adopt('ABD');
-      stage.transfer('D', 'AB');
-      purge(stage, 'Y', 'ABD', 0);
-      look(stage, 'U', 'ABD', 3);
-      stage.learns('X');
-      for (let i = 0; i < 2; i++) {
-        stage.round('X', 'ABD');
-        stage.retry('X');
-      }
-      look(stage, 'Z', 'ABD');
     },
   },
   {
@@ -193,7 +238,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.round('X', 'AB');
       stage.decide({ kind: 'remove', id: 'C' });
       stage.copy('A', 'AB');
-      purge(stage, 'Y', 'AB', 0);
+      purge(stage, 'Y', 'AB', 8);
       look(stage, 'U', 'AB', 20);
       stage.merge('A');
       look(stage, 'Z', 'AB');
@@ -221,7 +266,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       putClassic(stage, 'X', 'AB', 'AB');
       stage.decide({ kind: 'remove', id: 'C' });
       for (const member of 'AB') stage.copy(member, 'AB');
-      stage.proposer('Y');
+      stage.proposer('Y', 8);
       stage.change('Y');
       stage.round('Y', 'AB');
       for (const member of 'AB') stage.merge(member);

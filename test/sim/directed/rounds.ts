@@ -108,7 +108,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.proposer('X', 20);
       stage.cut('X', 'A');
       stage.put('X', true);
-      stage.proposer('Y', 30);
+      stage.proposer('Y', 35);
       stage.round('X', 'BC');
       look(stage, 'V', 'AB', 26);
       stage.erase('Y', 'A', 'AB');
@@ -162,7 +162,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.put('X', true);
       stage.round('X', 'BC');
       stage.deliver('X', 'C', 'chosen');
-      stage.proposer('Y', 8);
+      stage.proposer('Y', 10);
       look(stage, 'V', 'AB', 4);
       stage.erase('Y', 'B', 'AB');
       stage.round('Y', 'AB');
@@ -212,6 +212,20 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.retry('X');
       stage.round('X', 'BC');
       look(stage, 'Z', 'AB');
+    },
+  },
+  {
+    control: 'shared-round',
+    story: 'X puts at round 1, and Y changes the key at its own round 1: both writes have the same version',
+    members: 'ABC',
+    steps: (stage) => {
+      for (const name of 'XY') stage.proposer(name);
+      stage.put('X');
+      stage.round('X', 'ABC');
+      stage.change('Y');
+      stage.round('Y', 'ABC');
+      stage.retry('Y');
+      stage.round('Y', 'ABC');
     },
   },
   {

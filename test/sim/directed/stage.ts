@@ -11,7 +11,8 @@ import { History } from '../history.ts';
 import { Invariants, Violation } from '../invariants.ts';
 import { placeOf } from '../../../kv/paxos/quorum.ts';
 import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
-import { bindOf, type Change } from '../../../kv/paxos/change.ts';
+import { floorAbove } from '../../../kv/paxos/ballot.ts';
+import { bindOf, EMPTY, NOTHING_HELD, type Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
 import type { Ballot, Bind, Cell, Config, Member, Lifetime, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
@@ -131,7 +132,7 @@ export class Stage {
     for (const one of observers) {
       const acceptor = this.#at(one);
       const effects: AcceptorEffect[] = [];
-      this.#cores.observe(acceptor, KEY, [life], effects);
+      this.#cores.observe(acceptor, KEY, life, effects);
       if (effects.length > 0) this.#invariants.onObservation(KEY, life, acceptor.me);
     }
     return life;
@@ -144,6 +145,21 @@ export class Stage {
 
   collect(name: string): Operation {
     return this.#start(name, this.#cores.createCollect(KEY, { tag: -1 }), null, -1);
+  }
+
+  /** These members purge the tombstone of another key, which they accepted in their current epoch at that round. */
+  purgeOtherKey(members: string, round: number): void {
+    for (const name of members) {
+      const acceptor = this.#at(name);
+      const { epoch } = acceptor;
+      const ballot = { epoch, round, proposer: 1 };
+      acceptor.keys.set('other', { ...NOTHING_HELD, promised: ballot, acceptedAt: ballot, cell: EMPTY, seen: null });
+      this.#cores.stepAcceptor(
+        acceptor,
+        { kind: 'forget', epoch, key: 'other', ballot, floor: floorAbove(ballot) },
+        [],
+      );
+    }
   }
 
   /** Delivers the newest request of this kind (or an older one: `nth` from the first) to each; replies come back. */

@@ -13,9 +13,12 @@ export function op(kind: Kind, p: number, rounds: readonly number[], more: More 
   return { kind, p, rounds: [rounds], ...more };
 }
 
-/** An operation over several epochs, with the rounds of each. */
+/**
+ * An operation over several epochs, with the rounds of each. They count from a base that is above the rounds of the
+ * epoch before, because members refuse a round below their acceptance (3.18).
+ */
 export function across(kind: Kind, p: number, rounds: readonly (readonly number[])[], more: More = {}): OperationPlan {
-  return { kind, p, rounds, ...more };
+  return { kind, p, rounds: rounds.map((own, epoch) => own.map((round) => 10 * epoch + round)), ...more };
 }
 
 export function only(operations: readonly OperationPlan[], rest: Partial<Variant> = {}): readonly Variant[] {

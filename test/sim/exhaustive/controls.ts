@@ -37,13 +37,13 @@ const CAUGHT_IN: readonly (readonly [scenario: string, controls: readonly string
   ['four-members', ['fast-by-three-quarters']],
   ['replace', ['no-epoch-check', 'joiner-votes-blank', 'too-few-sources', 'serves-unsealed']],
   ['low-rounds', ['round-leads-ballot']],
-  ['low-floors', ['floor-by-round']],
+  ['low-versions', ['round-below-acceptance']],
   ['inherited-read', ['inherited-counts']],
   ['remove-put', ['fast-during-transfer', 'merge-overwrites']],
   ['remove-purge', ['purges-during-transfer']],
   ['three-two-one', ['no-resync', 'votes-two-steps-behind', 'too-few-previous-sources']],
   ['skipped-decrease', ['incomplete-source']],
-  ['restart-retry', ['restart-forgets-retries']],
+  ['restart-retry', ['restart-forgets-retries', 'floor-by-round']],
 ];
 
 function shared(name: string, scenario: string): ExhaustiveControl {

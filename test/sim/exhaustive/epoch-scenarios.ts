@@ -36,8 +36,8 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     only(
       [
         across('put', 1, [[9], []], classic),
-        across('put', 2, [[], [1]], classic),
-        across('read', 3, [[], [10]], classic),
+        { kind: 'put', p: 2, rounds: [[], [1]], ...classic },
+        across('read', 3, [[], [1]], classic),
       ],
       {
         ...REPLACED,
@@ -49,8 +49,16 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     ),
   ),
   quick(
-    'low-floors',
-    'a put is retried after its erase and forgetting in a later epoch with lower rounds',
+    'low-versions',
+    'a change in a later epoch begins with a lower round than the put before it',
+    only([across('put', 1, [[9], []]), { kind: 'change', p: 2, rounds: [[], [1, 10]] }], {
+      first: founded(2, 3),
+      steps: [fill(2)],
+    }),
+  ),
+  quick(
+    'purge-retry',
+    'a put is retried after its key was erased and purged in a later epoch',
     only([across('put', 1, [[9], [3]], { mortal: true }), across('erase', 2, [[], [1]])], {
       first: founded(2, 3),
       steps: [fill(2)],

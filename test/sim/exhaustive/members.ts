@@ -107,7 +107,7 @@ export class Members {
     let after = this.#observations.get(at);
     if (after === undefined) {
       const acceptor = this.#copy(state, 0);
-      this.#cores.observe(acceptor, KEY, [this.#words.lives.at(life).ver], []);
+      this.#cores.observe(acceptor, KEY, this.#words.lives.at(life).ver, []);
       after = this.#keep(acceptor);
       this.#observations.set(at, after);
     }
@@ -193,7 +193,7 @@ function entryText(entry: Entry | undefined): string {
   if (entry === undefined) return 'unknown';
   const { promised: p, acceptedAt: ab, fast, cell, chosen, acceptedEpoch: ae, floorBefore: fl, seen } = entry;
   const held = `${fast ? 'fast ' : ''}${ballotText(ab)} ${cellText(cell)}${chosen ? ' chosen' : ''}`;
-  return `p ${ballotText(p)} ${held} ae ${ae} fl ${ballotText(fl)} seen ${seen.map((o) => ballotText(o.life)).join(' ')}`;
+  return `p ${ballotText(p)} ${held} ae ${ae} fl ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
 }
 
 /** What must never go down, and what holds of one entry by itself; null: all is well. */

@@ -4,6 +4,7 @@
  */
 import { compareBallots, isLower, sameBallot, ZERO } from '../../../kv/paxos/ballot.ts';
 import { historyOf } from '../../../kv/paxos/change.ts';
+import { findStaleVersion } from '../invariants.ts';
 import { isLinearizable } from '../linearizable.ts';
 import { ballotText, cellText } from './intern.ts';
 import type { Ballot } from '../../../kv/paxos/messages.ts';
@@ -138,7 +139,7 @@ export class Properties {
         if (broken !== null) return broken;
       }
     }
-    return null;
+    return findStaleVersion(chosen, this.#variant.configs);
   }
 }
 

@@ -335,11 +335,9 @@ export class Proposals {
       const bit = 1 << Math.max(0, this.#placeOf(config, member));
       if ((mark & PROMISED) !== 0) {
         operation.answered |= bit;
-        operation.answeredCount += 1;
       }
       if ((mark & ACCEPTED) !== 0) {
         operation.accepted |= bit;
-        operation.acceptedCount += 1;
       }
     });
     return { proposer: this.#proposer(slot, config, cache, operation), operation, drawn: [...held.drawn], inputs };
@@ -360,14 +358,12 @@ export class Proposals {
       ...(isOver ? { offers: [], offer: null, fastCell: null, okCount: 0, cell: null, outcome: null, next: null } : {}),
       attempts: 1,
       answered: 0,
-      answeredCount: 0,
       promises: [],
       states: [],
       refused: 0,
       nackCount: 0,
       elsewhereCount: 0,
       accepted: 0,
-      acceptedCount: 0,
       sentAtMs: 0,
       wakeAtMs: 0,
     };

@@ -97,6 +97,5 @@ export function replyText(m: RegisterReply): string {
   const held = `${head} holding ${m.fast ? 'fast ' : ''}${ballotText(m.acceptedAt)} ${cellText(m.cell)}`;
   const marks = `${m.chosen ? ' chosen' : ''} ae ${m.acceptedEpoch} fl ${ballotText(m.floorBefore)}`;
   if (m.kind === 'state') return `${held}${marks}`;
-  const seen = m.seen.map((o) => ballotText(o.life)).join(' ');
-  return `${held}${marks}${seen === '' ? '' : ` seen ${seen}`}`;
+  return `${held}${marks}${m.seen === null ? '' : ` seen ${ballotText(m.seen)}`}`;
 }

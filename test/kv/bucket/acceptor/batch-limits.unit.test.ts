@@ -23,7 +23,7 @@ function read(count: number): number[] {
     replies.push({ ...NOTHING_HELD, kind: 'state', from: 0, epoch, ballot, clock: 1, acceptedAt: ballot, cell });
   const sizes: number[] = [];
   let rest: RequestBatch | undefined = batch;
-  while (rest !== undefined) rest = replies.answer(rest, 1, take, ({ length }) => sizes.push(length));
+  while (rest !== undefined) rest = replies.answer(rest, take, ({ length }) => sizes.push(length));
   return sizes;
 }
 
@@ -44,7 +44,6 @@ function kindsTaken(batch: RequestBatch): string[] {
   const kinds: string[] = [];
   new Replies().answer(
     batch,
-    1,
     ({ kind }) => kinds.push(kind),
     () => undefined,
   );

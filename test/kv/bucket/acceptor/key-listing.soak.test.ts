@@ -57,7 +57,7 @@ const shortKey = fc.oneof(
 const encoded = (term: unknown): Key => (encodeKey(term) as { value: Key }).value;
 const entryOf = (key: Key): KeyedEntry => [
   key,
-  { ...NOTHING_HELD, promised: BALLOT, acceptedAt: BALLOT, seen: [], cell: CELL },
+  { ...NOTHING_HELD, promised: BALLOT, acceptedAt: BALLOT, seen: null, cell: CELL },
 ];
 
 test('many prefixes at once find the keys that each finds alone', () =>
@@ -227,7 +227,7 @@ test('a list does not take part in writes that are under way', () =>
 test('what a Redis server lists says that it is chosen, so that it need not be read', () => {
   const acceptedAt = { epoch: 2, round: 3, proposer: 4 };
   const entry = { ...NOTHING_HELD, promised: acceptedAt, acceptedAt, cell: makeCell(TOMBSTONE, null, acceptedAt) };
-  const { chosen, acceptedEpoch } = readHeadText(entryText({ ...entry, chosen: true, acceptedEpoch: 2, seen: [] }));
+  const { chosen, acceptedEpoch } = readHeadText(entryText({ ...entry, chosen: true, acceptedEpoch: 2, seen: null }));
   assert.deepEqual([chosen, acceptedEpoch], [true, 2]);
 });
 

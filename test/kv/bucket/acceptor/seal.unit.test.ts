@@ -54,7 +54,7 @@ test('a member refuses what was meant for another cluster, another member or ano
         self.send(to, requestTerm(self.pid, { seal, ticket: 5 }, config.epoch, 7, bytes));
         return self.receive();
       });
-      const batch = readReplyTerm(term, r);
+      const batch = readReplyTerm(term);
       assert.ok(batch);
       const replies: RegisterReply[] = [];
       const asked = new Map<number, Asked>([[r, { ballot }]]);

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { learnedTerm, readLearned } from '../../../../kv/bucket/learner/feed-terms.ts';
 import { assertStorable, PROBE_KEY } from '../../../../kv/storage/storable.ts';
 import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../../../kv/key.ts';
-import { tokenOf, ZERO } from '../../../../kv/paxos/ballot.ts';
+import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import { fieldsOf, readAll, readCell, writeCell } from '../../../../kv/storage/fields.ts';
 import { HISTORY_MAX } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Bind, Cell } from '../../../../kv/paxos/messages.ts';
@@ -64,7 +64,7 @@ test('keys that are no canonical encoding, and what is over a limit, are refused
   const cells: Readonly<Record<string, Partial<Cell>>> = {
     'a value that is too long': { value: 'x'.repeat(VALUE_BYTES_MAX + 1) },
     'bound to a key that is none': { bind: { ...bind, key: { key: 'x', created: b } } },
-    'guarded by a lock of no key': { guard: { lock: 'x', token: tokenOf(b) } },
+    'guarded by a lock of no key': { guard: { lock: 'x', token: b.round } },
     'bound to a node that is none': { bind: { ...bind, node: '' } },
     'bound to a node with a name that is too long': { bind: { ...bind, node: 'n'.repeat(300) } },
   };
@@ -77,7 +77,7 @@ test('the key of a probe gets no value, also once it is in the table, and guards
   assert.ok(isTaken(key, { live: false, value: null }));
   const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
   assert.throws(() => assertStorable(accept, new Set([key])), { code: 'bad_frame' });
-  assert.ok(!isTaken(TEXT, { guard: { lock: key, token: tokenOf(b) } }));
+  assert.ok(!isTaken(TEXT, { guard: { lock: key, token: b.round } }));
 });
 
 test('a cell with a longer history than any has is not even read', () => {

@@ -295,7 +295,7 @@ test('who comes just after an outage is not refused with a change that has waite
 
 test('hundreds who share a lock are in after a few round trips, each with a token of its own', () =>
   simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
-    const tokens = new Set<string>();
+    const tokens = new Set<number>();
     const share = (): Promise<void> =>
       withLock('lock', { mode: 'shared' }, ({ token }) => (tokens.add(token), sleep(1000)));
     const crowd = cluster.nodes[0].run(() => Promise.all(Array.from({ length: 500 }, share)));

@@ -23,8 +23,8 @@ function countReplies(t: TestContext, count: (bytes: number) => void): void {
   t.mock.method(
     Replies.prototype,
     'answer',
-    function (this: Replies, ...[batch, clock, take, send]: Parameters<typeof answer>) {
-      return answer.call(this, batch, clock, take, (some) => (count(some.length), send(some)));
+    function (this: Replies, ...[batch, take, send]: Parameters<typeof answer>) {
+      return answer.call(this, batch, take, (some) => (count(some.length), send(some)));
     },
   );
 }

@@ -32,7 +32,7 @@ function entryOf(random: Random, round: number): Entry {
   const chosen = random.chance(0.8);
   // The epoch of a chosen entry is not stored.
   const acceptedEpoch = chosen ? 0 : 1;
-  const seen = random.chance(0.1) ? [{ life: b }] : [];
+  const seen = random.chance(0.1) ? b : null;
   return { promised: b, acceptedAt: b, fast: false, cell, chosen, acceptedEpoch, floorBefore: ZERO, seen };
 }
 
@@ -87,7 +87,7 @@ test('it matches a Map through random changes, and its snapshots do not change',
     else assert.equal(table.has(key), map.has(key));
     // Observations are never stored.
     if (round % 14_000 === 0)
-      snapshots.push([table.snapshot(), sorted([...map].map(([key, entry]) => [key, { ...entry, seen: [] }]))]);
+      snapshots.push([table.snapshot(), sorted([...map].map(([key, entry]) => [key, { ...entry, seen: null }]))]);
   }
   assert.deepEqual([table.size, table.bytes], [map.size, map.bytes]);
   assert.equal(table.tombstones, [...map.values()].filter(({ cell }) => cell?.live !== true).length);
@@ -133,6 +133,6 @@ for (const [what, count, value, chosen] of [
 test('a tombstone that is retained until a deadline is counted, but is not listed as unsettled', () => {
   const [table, entry] = [new KeyTable(), entryOf(new Random(1), 1)];
   const cell = makeCell({ ...TOMBSTONE, bind: { pid: null, node: null, key: null, until: 1 } }, null, entry.promised);
-  table.set('key', { ...entry, cell, chosen: true, seen: [] });
+  table.set('key', { ...entry, cell, chosen: true, seen: null });
   assert.deepEqual([table.tombstones, unsettledOf(table)], [1, []]);
 });
