@@ -123,3 +123,9 @@ export function unlessUnreadable(error: unknown): null {
   if (!hasCode(error, 'bad_frame')) throw error;
   return null;
 }
+
+/** For a `catch` that handles only failures of the store. Any other error is a bug, and is thrown again. */
+export function asStoreError(error: unknown): StoreError {
+  if (error instanceof StoreError) return error;
+  throw error;
+}

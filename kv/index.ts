@@ -41,16 +41,14 @@ export type { HealthListen } from './node/health-server.ts';
 export type { BucketMetrics, Metrics, PeerMetrics } from './node/metrics.ts';
 export { PauseUntil } from './node/pause-until.ts';
 export type { HeldLock, HoldState, UnderLock } from './operations/holding.ts';
-export { leader } from './leader/leader.ts';
-export type { Leadership } from './leader/leader.ts';
-export type { Proclaimed } from './leader/proclaimed.ts';
-export type { Hold } from './locks/hold.ts';
-export type { LockQueryOptions, LockStatus, LockTicket } from './locks/list-locks.ts';
-export type { LockOptions, WaitForLock, WithLockOptions } from './locks/lock-options.ts';
-export type { LockedFunction } from './locks/with-locks.ts';
-export type { LockTimes } from './locks/times.ts';
-export { withLock, withLocks } from './locks/paxtor.ts';
-export { locks } from './locks/web-locks.ts';
+export { leader } from './coordination/leader.ts';
+export type { LeaderInfo, Leadership } from './coordination/leader.ts';
+export type { Hold } from './coordination/locks/hold.ts';
+export type { LockOptions, WaitForLock, WithLockOptions } from './coordination/locks/options.ts';
+export type { LockQueryOptions, LockRequestStatus, LockStatus } from './coordination/locks/query.ts';
+export { withLock, withLocks } from './coordination/locks/with-lock.ts';
+export type { LockedFunction } from './coordination/locks/with-lock.ts';
+export { locks } from './coordination/locks/web-locks.ts';
 export type {
   WebLock,
   WebLockCallback,
@@ -58,7 +56,7 @@ export type {
   WebLockMode,
   WebLockOptions,
   WebLocksSnapshot,
-} from './locks/web-locks.ts';
+} from './coordination/locks/web-locks.ts';
 export { PaxosKV } from './keys/paxos-kv.ts';
 export { Paxtor } from './paxtor.ts';
 export { kv, type KvEntry } from './keys/kv.ts';
@@ -72,7 +70,7 @@ export type { Outcome as TickOutcome } from './coordination/cron/record.ts';
 export { cron } from './coordination/cron/cron.ts';
 export type { Scheduled } from './coordination/cron/cron.ts';
 export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/status.ts';
-export type { StandingOptions } from './coordination/singletons/names.ts';
+export type { SingletonChildOptions } from './coordination/singletons/names.ts';
 export type { SingletonOptions } from './coordination/singletons/options.ts';
 export type { SingletonPlacement } from './coordination/singletons/placement.ts';
 export type { SingletonSpec } from './coordination/singletons/spec.ts';

@@ -1,14 +1,16 @@
-/** `Paxtor`: locks that the whole cluster agrees on, and processes of which it has one. */
-import { Paxtor as Locks } from './locks/paxtor.ts';
-import { childSpec, hold, lookup, move, name, whereis } from './coordination/singletons/names.ts';
+/** `Paxtor`: locks that belong to processes, and singleton actors. */
+import { whereis } from '../runtime/index.ts';
+import { lock } from './coordination/locks/process-lock.ts';
+import { queryLocks } from './coordination/locks/query.ts';
+import { childSpec, hold, lookup, move, name } from './coordination/singletons/names.ts';
 
-const Singletons: {
+export const Paxtor: {
+  readonly lock: typeof lock;
+  readonly query: typeof queryLocks;
   readonly name: typeof name;
   readonly whereis: typeof whereis;
   readonly lookup: typeof lookup;
   readonly move: typeof move;
   readonly childSpec: typeof childSpec;
   readonly hold: typeof hold;
-} = { name, whereis, lookup, move, childSpec, hold };
-
-export const Paxtor: typeof Locks & typeof Singletons = { ...Locks, ...Singletons };
+} = { lock, query: queryLocks, name, whereis, lookup, move, childSpec, hold };

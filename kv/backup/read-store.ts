@@ -1,16 +1,17 @@
 /** Reads the keys that belong in a backup from a running cluster. Each key is read linearizably, at its own time. */
-import { canonicalKey, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { tuple } from '../../runtime/index.ts';
+import { canonicalKey, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { streamCells } from '../bucket/collect-keys.ts';
-import { selectsOf, type Selector } from '../server/selector.ts';
+import { LEASE_PREFIX } from '../coordination/leases/lease.ts';
+import { lockPrefix } from '../coordination/service/queue.ts';
 import { VERSIONS } from '../keys/versions.ts';
-import { PROCLAIMED } from '../leader/proclaimed.ts';
 import type { CommonOptions } from '../operations/kv-options.ts';
 import { liveCell } from '../operations/lifetime.ts';
 import { refuseUnanswered, runRequest } from '../operations/run-request.ts';
-import { presentScheduler } from '../server/scheduler.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Key } from '../paxos/messages.ts';
+import { presentScheduler } from '../server/scheduler.ts';
+import { selectsOf, type Selector } from '../server/selector.ts';
 import type { BackupEntry } from './file.ts';
 
 /** The register that holds the checksum of the backup file while a restore is incomplete. */
@@ -23,8 +24,8 @@ export const retrying = (signal: AbortSignal): CommonOptions => ({ noQuorum: 're
 const READS_AT_ONCE = 128;
 const VERSION_INDEXES: Selector = { kind: 'prefix', prefix: canonicalKey(tuple(VERSIONS)) };
 const isVersionIndex = selectsOf(VERSION_INDEXES);
-/** Leader values contain fencing tokens. After a restore, `leader.observe` would ignore leaders with lower ones. */
-const isLeaderValue = selectsOf({ kind: 'prefix', prefix: canonicalKey(tuple(PROCLAIMED)) });
+/** Locks and leases end with their cluster. */
+const isLockOrLease = (key: Key): boolean => key.startsWith(lockPrefix()) || key.startsWith(LEASE_PREFIX);
 
 /** Resolves to null if the key does not exist. */
 export function readCell(bucket: string, key: Key, signal: AbortSignal): Promise<Cell | null> {
@@ -40,7 +41,7 @@ export async function* readBucket(bucket: string, signal: AbortSignal): AsyncGen
   const at = presentScheduler();
   for (const selector of [VERSION_INDEXES, null]) {
     const isWanted = (key: Key): boolean =>
-      key !== RESTORE_MARKER && !isLeaderValue(key) && (selector !== null || !isVersionIndex(key));
+      key !== RESTORE_MARKER && !isLockOrLease(key) && (selector !== null || !isVersionIndex(key));
     for await (const cells of streamCells(at, bucket, selector, { signal })) {
       if (cells === null) return refuseUnanswered(at, bucket);
       const keys = cells.filter(([key, cell]) => cell.live && isWanted(key)).map(([key]) => key);

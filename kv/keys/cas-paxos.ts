@@ -108,7 +108,7 @@ export async function changeRegister(
       const at = runningScheduler() ?? (await refuseNoNode());
       const deadline = at.env.now() + timeoutMs;
       const request = { kind: 'change', key: encoded, change: changeOf(change, lifetime, guard), timeoutMs } as const;
-      const done = await runHere(bucket, request, options, asApplied);
+      const done = await runHere(at, bucket, request, options, asApplied);
       if (done !== null) return done;
       const turn = new Turn(at, bucket, encoded);
       const swapped: Swapped = { bucket, key: encoded, lifetime, guard, deadline, turn };

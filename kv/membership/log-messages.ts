@@ -217,11 +217,8 @@ export const STORE_MESSAGES: LogTable<Record<StoreLogCode, { detail: string }>> 
   bucket_error: error(detail),
   bucket_info: info(detail),
   cluster_error: error(detail),
-  lock_error: error(detail),
-  lock_info: info(detail),
   schedule_error: error(detail),
   schedule_info: info(detail),
-  singleton_error: error(detail),
   watch_error: error(detail),
 };
 

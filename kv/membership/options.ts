@@ -36,6 +36,11 @@ export interface ClusterOptions {
    * With `Infinity`, only `Cluster.replaceMember` does.
    */
   readonly replaceAfterMs?: number;
+  /**
+   * The duration of this node's lease. If the node fails, other nodes take over its locks, leaderships and singletons
+   * after this time. A stall of up to half of it costs nothing. Default: 5,000 ms; minimum: 250 ms.
+   */
+  readonly leaseMs?: number;
 }
 
 export interface CheckedClusterOptions {

@@ -15,12 +15,9 @@ import {
   type Self,
 } from '../../runtime/index.ts';
 import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2, type PlainError } from '../../runtime/internal.ts';
-import { StartError, Supervisor, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
+import { StartError, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
-import type { BucketContext } from '../bucket/context.ts';
-import { lockServerSpec } from '../locks/lock-server.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
-import { LOCK_TIMES, type LockTimes } from '../locks/times.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
 import type { CheckedClusterOptions } from '../membership/options.ts';
 import { CLUSTER } from '../server/cast.ts';
@@ -29,6 +26,7 @@ import { START_WATCH } from '../server/start-steps.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import { replicaClosed } from '../storage/replica.ts';
 import { POLL_MS, settlesInTime } from '../storage/timeout.ts';
+import { lockServerSpec, type LockSettings } from './coordination.ts';
 import { nodeError } from './error-messages.ts';
 import type { Log } from './log-messages.ts';
 import { watchStart } from './start-watch.ts';
@@ -44,12 +42,15 @@ const ROOT_MS = 15_000;
 
 export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
-export interface TreeOptions {
+export interface TreeOptions extends LockSettings {
   readonly options: CheckedClusterOptions;
   readonly buckets: readonly BucketSpec[];
   readonly storage: StorageKind;
-  /** Null if this node runs no lock server. */
-  readonly locks: LockTimes | null;
+}
+
+/** The lock server runs on every node that runs its bucket. */
+export function hasLocks({ buckets }: TreeOptions): boolean {
+  return buckets.some(({ bucket }) => bucket === LOCK_BUCKET);
 }
 
 /** Resolves to the root process once the tree is running. Rejects with the cause of a failed start, or `timeout`. */
@@ -149,22 +150,18 @@ export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise
   self.demonitor(ref, { flush: true });
 }
 
-function startTree(self: Self, starter: Pid, { options, storage, buckets, locks }: TreeOptions): Promise<Pid> {
+function startTree(self: Self, starter: Pid, tree: TreeOptions): Promise<Pid> {
+  const { options, storage, buckets, leaseMs } = tree;
   const { env } = innerOf(self).scheduler;
-  // A node without locks is still a member for the locks of other nodes.
-  const { takeoverMs } = locks ?? LOCK_TIMES;
-  const args = { options, storage, leaseMs: takeoverMs, buckets: buckets.map(({ bucket }) => bucket) };
+  const args = { options, storage, leaseMs, buckets: buckets.map(({ bucket }) => bucket) };
   const start = (supervisor: Self): Promise<Pid> => {
     markInternal(supervisor);
     supervisor.send(starter, supervisor.pid);
     return ClusterServer.startLink(args, { self: supervisor, name: CLUSTER.name });
   };
   // These buckets stop only with the node, so under `storage: 'memory'` they need not be ephemeral as well.
-  const children = buckets.map(({ bucket, ephemeral = false }) => {
-    const more = (shared: BucketContext): ChildSpec[] =>
-      bucket === LOCK_BUCKET && locks !== null ? [lockServerSpec(shared, locks)] : [];
-    return Bucket.childSpec({ bucket, ephemeral, env, more });
-  });
+  const children = buckets.map(({ bucket, ephemeral = false }) => Bucket.childSpec({ bucket, ephemeral, env }));
+  if (hasLocks(tree)) children.push(lockServerSpec(tree));
   const init: SupervisorInit = {
     strategy: 'oneForOne',
     intensity: 5,

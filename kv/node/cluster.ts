@@ -1,9 +1,17 @@
 /** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
 import type { EventEmitter } from 'eventemitter3';
 import { isTagged, type Pid, type Self } from '../../runtime/index.ts';
-import { DOWN, GEN_CAST, invalidArgument, isCleanExit, tellListeners, type LogLine } from '../../runtime/internal.ts';
+import {
+  DOWN,
+  GEN_CAST,
+  innerOf,
+  invalidArgument,
+  isCleanExit,
+  tellListeners,
+  type LogLine,
+} from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
-import { LOCK_TIMES } from '../locks/times.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
 import type { ClusterNews } from '../membership/calls.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
@@ -14,6 +22,7 @@ import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { asListener } from '../server/as-listener.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
+import { readLeaseMs, startNames } from './coordination.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { nodeError } from './error-messages.ts';
 import { healthReason } from './log-messages.ts';
@@ -142,7 +151,7 @@ export const Cluster: {
    * connected to this node. Acknowledged writes may be lost, and deleted keys may return. Never use it while the other
    * members may be running elsewhere. `cluster` is the id from `status()`.
    *
-   * It first waits for the takeover time of locks, so that holders on partitioned nodes have stopped. Rejects with
+   * It first waits for `leaseMs`, so that holders on partitioned nodes have stopped. Rejects with
    * `wrong_cluster`, `not_connected`, `state_unusable`, `badarg` and `no_cluster`.
    *
    * ```ts
@@ -160,7 +169,9 @@ export const Cluster: {
   status(): Promise<ClusterStatus>;
   /**
    * The cluster service as a child of a supervisor, for a node that was not started with `startQuorate`. There is one
-   * per node. It keeps the buckets on disk unless `dataDir` is null, and logs to the node's `logger`. When its
+   * per node, and it also serves locks and singletons.
+   *
+   * It keeps the buckets on disk unless `dataDir` is null, and logs to the node's `logger`. When its
    * supervisor stops it, it hands its vote to a non-voting node if there is one, and unlocks the data directory.
    *
    * ```ts
@@ -186,10 +197,12 @@ export const Cluster: {
   },
   status,
   childSpec(options = {}) {
-    const start = (self: Self): Promise<Pid> => {
+    const start = async (self: Self): Promise<Pid> => {
       const checked = checkClusterOptions(self.node, options);
+      const leaseMs = readLeaseMs('Cluster options', options.leaseMs);
       const storage = checked.dataDir === null ? 'memory' : 'disk';
-      const args = { options: checked, storage, leaseMs: LOCK_TIMES.takeoverMs, buckets: [] } as const;
+      const args = { options: checked, storage, leaseMs, buckets: [LOCK_BUCKET] } as const;
+      await startNames(innerOf(self).scheduler);
       return EmbeddedCluster.startLink(args, { self, thread: 'system' });
     };
     return { id: CLUSTER.name, start, shutdown: SHUTDOWN_MS };

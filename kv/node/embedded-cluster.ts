@@ -1,49 +1,66 @@
 /**
- * The cluster service under an application's supervisor. This process wraps the service, because a graceful shutdown
- * has steps before and after the service's exit: the handover of the vote, and the release of the data directory.
+ * The cluster service and the lock server under an application's supervisor. This process wraps them, because a graceful
+ * shutdown has further steps: the release of locks, the handover of the vote, and the release of the data directory.
  */
 import { Exit, isExit, type Pid } from '../../runtime/index.ts';
-import { tuple2 } from '../../runtime/internal.ts';
+import { innerOf, tuple2 } from '../../runtime/internal.ts';
 import {
   GenServer,
   Next,
   StartError,
+  Supervisor,
   type AnyCall,
   type CastResult,
   type InitResult,
 } from '../../supervisors/index.ts';
+import { Bucket } from '../bucket/bucket.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { ClusterServer, type ClusterArgs } from '../membership/cluster-server.ts';
-import { CLUSTER } from '../server/cast.ts';
+import { CLUSTER, STOPPING } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
 import { leave, untilUnlocked } from './cluster-tree.ts';
+import { drainLocks, lockServerSpec } from './coordination.ts';
 
-/** The state is the pid of the service. */
-export class EmbeddedCluster extends GenServer<Pid, AnyCall, never, unknown, ClusterArgs> {
+interface Children {
+  readonly service: Pid;
+  /** The supervisor of the lock server and its bucket. */
+  readonly locks: Pid;
+}
+
+export class EmbeddedCluster extends GenServer<Children, AnyCall, never, unknown, ClusterArgs> {
   static readonly module: string = import.meta.url;
 
-  override async init(args: ClusterArgs): Promise<InitResult<Pid>> {
+  override async init(args: ClusterArgs): Promise<InitResult<Children>> {
     const { self } = this;
     self.trapExit(true);
     markInternal(self);
+    let service: Pid;
     try {
-      return Next.ok(await ClusterServer.startLink(args, { self, name: CLUSTER.name }));
+      service = await ClusterServer.startLink(args, { self, name: CLUSTER.name });
     } catch (error) {
       await untilUnlocked(self);
       if (!(error instanceof StartError)) throw error;
       return Next.fail(error.reason);
     }
+    const { env } = innerOf(self).scheduler;
+    const children = [Bucket.childSpec({ bucket: LOCK_BUCKET, ephemeral: false, env }), lockServerSpec(args)];
+    return Next.ok({ service, locks: await Supervisor.startLink({ children, intensity: 5 }, { self }) });
   }
 
-  /** The service has logged its own crash, so this process exits without a second report. */
-  override handleInfo(message: unknown, service: Pid): CastResult<Pid> {
-    return isExit(service)(message) ? Next.stop(tuple2(Exit.shutdown, message.reason), service) : Next.noreply(service);
+  /** The child has logged its own crash, so this process exits without a second report. */
+  override handleInfo(message: unknown, children: Children): CastResult<Children> {
+    const isChildExit =
+      isExit()(message) && (message.pid.equals(children.service) || message.pid.equals(children.locks));
+    return isChildExit ? Next.stop(tuple2(Exit.shutdown, message.reason), children) : Next.noreply(children);
   }
 
-  override async terminate(_reason: unknown, service: Pid): Promise<void> {
+  override async terminate(_reason: unknown, { service, locks }: Children): Promise<void> {
     const { self } = this;
-    // Both calls fail if the service has already exited.
+    if (self.whereis(STOPPING) === undefined) self.register(STOPPING);
+    if (self.whereis(CLUSTER) !== undefined) await drainLocks(innerOf(self).scheduler);
+    // These calls fail if their process has already exited.
     await leave(self).catch(() => undefined);
-    await GenServer.stop(service, Exit.shutdown, { self }).catch(() => undefined);
+    for (const child of [locks, service]) await GenServer.stop(child, Exit.shutdown, { self }).catch(() => undefined);
     await untilUnlocked(self);
   }
 }

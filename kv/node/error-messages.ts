@@ -39,9 +39,6 @@ export const NODE_ERRORS = {
   invalid_ready_option: ['invalid_value', 'ready: <path>: <why>'],
   node_stopped: ['stopped', '<operation>: <node> was stopped.'],
 
-  // Requests to the cluster
-  global_name_failed: ['unknown', 'Cannot <operation> the name { global: <name> }: <why>'],
-
   // Backup and restore
   backup_file_unusable: ['backup_unusable', 'Cannot use the backup file <path>: <why>'],
   backup_not_regular_file: ['backup_unusable', '<path> exists and is not a regular file. Choose another path.'],

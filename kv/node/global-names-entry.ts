@@ -1,7 +1,4 @@
-/**
- * Loaded by each worker thread of a node that runs the store, before anything else: `{ global }` names there are those
- * of the store.
- */
-import { installGlobalNames } from './global-names.ts';
+/** The first module of every worker thread. It makes the store the registry of that thread's `{ global }` names. */
+import { installGlobalNames } from '../coordination/global-names.ts';
 
 installGlobalNames();

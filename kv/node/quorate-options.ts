@@ -12,8 +12,7 @@ import {
 } from '../../runtime/internal.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { RedisStorage } from '../bucket/redis/storage.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
-import { checkLockTimes, LOCK_TIMES, QUICK_LOCK_TIMES, type LockTimes } from '../locks/times.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
@@ -37,14 +36,10 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   /** Buckets to start besides the default one, as names or with their storage. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
   /**
-   * Whether `{ global }` names are kept in the store, beside the locks. Default true; the same on all nodes.
+   * With false, this node has no locks, leaders, singletons, cron jobs or `{ global }` names. Default: true. Use the same
+   * value on all voters.
    */
-  readonly globalNames?: boolean;
-  /**
-   * How soon a lock is taken from a node that is not heard (see `Paxtor`): `quick` for quiet machines on one network,
-   * or times of your own. False: this node keeps no locks. The same on all nodes.
-   */
-  readonly locks?: LockTimes | 'quick' | false;
+  readonly locks?: boolean;
   /**
    * Answers probes and scrapes over HTTP on this port: `/live`, `/started`, `/ready` and `/metrics`. It listens before
    * the node starts. Default: not at all.
@@ -75,7 +70,7 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
   dataDir: true,
   bootstrap: true,
   buckets: true,
-  globalNames: true,
+  leaseMs: true,
   locks: true,
   health: true,
   storage: true,
@@ -101,7 +96,7 @@ export function assertQuorateOptions(options: QuorateOptions): asserts options i
     );
   if (buckets !== undefined && !(Array.isArray(buckets) && buckets.every((one) => one != null)))
     throw invalidArgument('startQuorate', 'buckets', "an array such as ['sessions']", buckets);
-  assertFlags(options, ['globalNames', 'stopOnSignals'], 'startQuorate');
+  assertFlags(options, ['locks', 'stopOnSignals'], 'startQuorate');
   if (health !== undefined) assertHealth(health);
 }
 
@@ -113,15 +108,6 @@ function assertHealth(health: HealthListen): void {
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
     throw invalidArgument('startQuorate', 'health.port', 'a port from 0 to 65535', port);
   assertHost('startQuorate', 'health.host', host);
-}
-
-export function lockTimes(locks: QuorateOptions['locks']): LockTimes | null {
-  if (locks === false) return null;
-  if (locks === undefined) return LOCK_TIMES;
-  if (locks === 'quick') return QUICK_LOCK_TIMES;
-  if (typeof locks !== 'object' || (locks as unknown) === null)
-    throw invalidArgument('startQuorate', 'locks', "'quick', false or an object of timeouts", locks);
-  return checkLockTimes(locks);
 }
 
 export interface NodeBuckets {

@@ -28,8 +28,8 @@ import {
   tellListeners,
   writeLog,
 } from '../../runtime/internal.ts';
-import { leaveWaiting } from '../locks/lock-client.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
+import { leaveWaiting } from '../coordination/locks/acquire.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { checkClusterOptions } from '../membership/options.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { Observatory } from '../observe/observatory.ts';
@@ -38,13 +38,12 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import type { WaitOptions } from '../operations/kv-options.ts';
 import { asListener } from '../server/as-listener.ts';
-import { startNamesServer } from '../coordination/singletons/names-server.ts';
-import type { TreeOptions } from './cluster-tree.ts';
+import { hasLocks, type TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
+import { GLOBAL_NAMES_ENTRY, readLeaseMs, startNames } from './coordination.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
 import { explainForeign, startForeign } from './foreign-buckets.ts';
-import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
@@ -53,7 +52,6 @@ import { Meter, type Metrics, type Reader } from './metrics.ts';
 import {
   assertQuorateOptions,
   bucketsByStorage,
-  lockTimes,
   loggerOf,
   nodeBuckets,
   nodeStorage,
@@ -145,8 +143,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     bootstrap,
     replaceAfterMs,
     buckets = [],
-    globalNames = true,
-    locks,
+    locks = true,
+    leaseMs,
     health,
     stopOnSignals: isStoppedBySignals = true,
     ...more
@@ -156,8 +154,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const looksUp = isDiscovery(join);
   const given = { clusterSize, founders, bootstrap, replaceAfterMs, dataDir, join: looksUp ? undefined : join };
   const checked = checkClusterOptions(options.name, given, looksUp);
-  const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets);
-  const tree = { options: checked, buckets: own, storage, locks: lockTimes(locks) };
+  const { own, foreign } = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
+  const tree = { options: checked, buckets: own, storage, leaseMs: readLeaseMs('startQuorate', leaseMs) };
   const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
@@ -173,7 +171,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   try {
     if (health !== undefined) probes = await serveHealth(health, probed);
     // A thread never reloads a module that failed to load. A failed preload replaces the thread instead.
-    const preload = [...(globalNames ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
+    const preload = [...(locks ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
@@ -196,7 +194,6 @@ class RunningQuorate implements Quorate {
   readonly #tree: TreeOptions;
   readonly #foreign: readonly NodeBucket[];
   readonly #events = new EventEmitter<ClusterEvents>();
-  readonly #hasGlobalNames: boolean;
   readonly #env: Env | undefined;
   readonly #finder: Finder | null;
   readonly #observatory: Observatory;
@@ -217,12 +214,11 @@ class RunningQuorate implements Quorate {
     probes: Server | null,
     finder: Finder | null,
   ) {
-    const { env, globalNames = true } = options;
+    const { env } = options;
     this.node = node;
     this.#stopping = new Stopping(node);
     this.#tree = tree;
     this.#foreign = foreign;
-    this.#hasGlobalNames = globalNames;
     this.#env = env;
     this.#store = new StoreKeeper(node, tree, this.#log);
     this.#finder = finder;
@@ -252,7 +248,6 @@ class RunningQuorate implements Quorate {
   }
 
   async start(): Promise<void> {
-    if (this.#hasGlobalNames) installGlobalNames();
     const follower = this.node.spawn((self) => followCluster(self, this.#events));
     this.node.spawn(runAnchor, { name: ANCHOR });
     if (this.#finder !== null) this.#look(this.#finder);
@@ -260,7 +255,7 @@ class RunningQuorate implements Quorate {
     // Wakes the follower before its next poll.
     this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
-    if (this.#tree.locks !== null) await runProcess(this.node.scheduler, (self) => startNamesServer(self));
+    if (hasLocks(this.#tree)) await startNames(this.node.scheduler);
     await this.#observatory.start(() => this.#meter.threads());
   }
 
@@ -383,7 +378,6 @@ class RunningQuorate implements Quorate {
     await this.#observatory.stop();
     await this.#store.stop();
     await this.node.stop();
-    if (this.#hasGlobalNames) removeGlobalNames();
     this.#events.removeAllListeners();
   }
 }

@@ -22,15 +22,12 @@ import {
   subscribe,
   type EventOf,
 } from '../../runtime/internal.ts';
-import { standInForLocks } from '../locks/deaf.ts';
-import { drainLocks } from '../locks/lock-server.ts';
-import { LOCK_STAND_IN } from '../locks/messages.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { standInName } from '../server/bucket-names.ts';
 import { STOPPING } from '../server/cast.ts';
 import { markInternal } from '../server/processes.ts';
-import { leaveNames } from '../coordination/singletons/names-server.ts';
 import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
+import { drainLocks } from './coordination.ts';
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 
 const AGAIN_MS = 1000;
@@ -73,12 +70,7 @@ export class StoreKeeper {
   async start(): Promise<void> {
     const node = this.#node;
     const names = this.#tree.buckets.map(({ bucket }) => standInName(bucket));
-    const { locks } = this.#tree;
-    if (node.systemThread !== 0) {
-      this.#standIns = names.map((name) => node.spawn(standIn, { name }));
-      if (locks !== null)
-        this.#standIns.push(node.spawn((self) => standInForLocks(self, locks), { name: LOCK_STAND_IN }));
-    }
+    if (node.systemThread !== 0) this.#standIns = names.map((name) => node.spawn(standIn, { name }));
     await this.#startRoot(this.#tree);
     if (node.systemThread !== 0) this.#unsubscribe = subscribe(distChannel, this.#onDist);
     node.on('thread', (thread, what) => {
@@ -139,11 +131,7 @@ export class StoreKeeper {
     if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
     const watchdog = repeat(AGAIN_MS, () => this.#endIfStuck());
     try {
-      if (this.#tree.locks !== null) {
-        // Each of them receives its answers in a process of its own.
-        await Promise.all([leaveNames, drainLocks].map((leave) => runProcess(this.#node.scheduler, leave)));
-        await runProcess(this.#node.scheduler, (self) => drainLocks(self, true));
-      }
+      await drainLocks(this.#node.scheduler);
       await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#log));
     } catch (error) {
       // These processes are killed if the node is stopped meanwhile.

@@ -1,17 +1,19 @@
 /** What the page can do where it is allowed to: the same as the commands, one thing at a time. */
 import { Exit, hasCode, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../runtime/internal.ts';
-import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
-import { pause } from '../server/waiting.ts';
 import { cron } from '../coordination/cron/cron.ts';
+import { takeAway } from '../coordination/locks/query.ts';
+import { currentHolder } from '../coordination/service/client.ts';
+import type { LiveEntry } from '../coordination/service/messages.ts';
+import { lockKey, type LockKind } from '../coordination/service/queue.ts';
+import { askOrNull, MOVE } from '../coordination/singletons/messages.ts';
+import { presentScheduler } from '../server/scheduler.ts';
 import { isText, union, type Shape } from '../server/shape.ts';
-import { MOVE } from '../coordination/singletons/messages.ts';
-import { askRunner, runnerOf } from '../coordination/singletons/runners.ts';
+import { pause } from '../server/waiting.ts';
 import type { Action, ActionAnswer, ProcessAnswer } from './answers.ts';
 import { pidOf } from './census.ts';
-import { encodedOfId, isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
+import { isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
 
-const ANSWER_MS = 2500;
 const MOVE_MS = 20_000;
 /** What cannot run says so at once. */
 const BEGIN_MS = 300;
@@ -56,24 +58,27 @@ function stop(self: Self, node: string, id: string, nodes: readonly string[]): A
 
 async function release(id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
-  const holder = await runnerOf(encodedOfId(id), ANSWER_MS);
-  if (holder === null) return refused('nobody has it any more');
-  const key = keyOfId(id);
-  const keptMs = await takeoverMsOf(key);
-  await new Promise<void>((resolve, reject) => void takeAway(key, keptMs, resolve).catch(reject));
+  const holder = await holderOf('lock', id);
+  if (holder === null) return refused('it is no longer held');
+  const { pid, leaseMs } = holder;
+  await new Promise<void>((resolve, reject) => void takeAway('lock', keyOfId(id), leaseMs, resolve).catch(reject));
   return done(
-    `it is taken away from ${holder.node}, who has ${keptMs / 1000} s to stop: keep this page's node running`,
+    `it is taken away from ${pid.node}, which has ${leaseMs / 1000} s to stop: keep this page's node running`,
   );
 }
 
 async function move(self: Self, id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
-  const runner = await runnerOf(encodedOfId(id), ANSWER_MS);
-  if (runner === null) return refused('it does not run any more');
-  await askRunner(self, runner, MOVE, MOVE_MS);
-  const [from, to] = [runner.node, (await runnerOf(encodedOfId(id), ANSWER_MS))?.node];
+  const runner = (await holderOf('singleton', id))?.pid;
+  if (runner === undefined) return refused('it is no longer running');
+  await askOrNull(self, runner, MOVE, MOVE_MS);
+  const [from, to] = [runner.node, (await holderOf('singleton', id))?.pid.node];
   if (to === from) return refused(`no other node than ${from} can run it`);
   return done(to === undefined ? `it left ${from}, and starts at its next use` : `it moved from ${from} to ${to}`);
+}
+
+function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
+  return currentHolder(presentScheduler(), lockKey('dashboard', kind, keyOfId(id)));
 }
 
 /** Does not wait for the end of the run: the page shows what becomes of it. */

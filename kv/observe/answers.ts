@@ -135,7 +135,7 @@ export interface Holder {
   readonly node: string;
   readonly process: string;
   readonly sinceAtMs: number;
-  readonly token: string | null;
+  readonly token: number | null;
   readonly permits: number | null;
 }
 
@@ -207,7 +207,7 @@ export interface KeyAnswer {
   readonly value: string | null;
   readonly isOnce: boolean;
   /** What its life hangs on; whichever ends first ends the key. */
-  readonly until: readonly { readonly kind: 'process' | 'node' | 'key' | 'time' | 'lock'; readonly what: string }[];
+  readonly until: readonly { readonly kind: 'process' | 'node' | 'key' | 'time'; readonly what: string }[];
   /** `accepted`: it has it, and has not heard yet that all have agreed. */
   readonly members: readonly {
     readonly node: string;

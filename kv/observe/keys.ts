@@ -51,13 +51,12 @@ export async function observeKey(bucket: string, id: string): Promise<KeyAnswer>
 
 function lifetimesOf({ bind }: Cell): KeyAnswer['until'] {
   if (bind === null) return [];
-  const { pid, node, key, until, tickets = [] } = bind;
+  const { pid, node, key, until } = bind;
   const leftMs = until === null ? 0 : until - presentEnv().systemTime();
   return [
     ...(pid === null ? [] : [{ kind: 'process', what: pid.toString() } as const]),
     ...(node === null ? [] : [{ kind: 'node', what: node } as const]),
     ...(key === null ? [] : [{ kind: 'key', what: describeName(decodeKey(key.key)) } as const]),
     ...(until === null ? [] : [{ kind: 'time', what: String(Math.max(0, leftMs)) } as const]),
-    ...tickets.map((one) => ({ kind: 'lock', what: one.pid.toString() }) as const),
   ];
 }

@@ -1,16 +1,13 @@
 /** Locks, singletons, leaders and schedules: everything that the cluster agrees on by its locks, for the page. */
 import { hasCode } from '../../runtime/index.ts';
 import { describeValue } from '../../runtime/internal.ts';
-import { kv } from '../keys/kv.ts';
-import { leaderOf, proclaimedKeyOf, readProclaimed } from '../leader/proclaimed.ts';
-import { listLocks, type LockStatus, type LockTicket } from '../locks/list-locks.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
-import { isLockOfRun } from '../coordination/cron/register.ts';
 import { cron } from '../coordination/cron/cron.ts';
 import type { ScheduleStatus } from '../coordination/cron/status.ts';
-import { singletonOf } from '../coordination/singletons/messages.ts';
-import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
+import { leader } from '../coordination/leader.ts';
+import { listLocks, type LockRequestStatus, type LockStatus } from '../coordination/locks/query.ts';
+import type { LockKind } from '../coordination/service/queue.ts';
 import type { Holder, Listed, ObservedLeader, ObservedLock, ObservedSchedule, WorkAnswer } from './answers.ts';
+import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
 
 const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
@@ -22,35 +19,30 @@ const NO_QUORUM =
 export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {
   const nothing = { total: 0, shown: [] };
   const none = { nowAtMs, waiting: 0, locks: nothing, singletons: nothing, leaders: nothing, schedules: nothing };
-  let all: readonly LockStatus[];
-  let schedules: readonly ScheduleStatus[];
+  const list = (kind: LockKind): Promise<LockStatus[]> => listLocks(kind, { timeoutMs: ANSWER_MS });
+  const fits = fitting(find);
+  const observed = (all: readonly LockStatus[]): ObservedLock[] =>
+    all.map((status) => observedLock(status, describeName(status.key))).filter(({ name }) => fits(name));
   try {
-    [all, schedules] = await Promise.all([listLocks({ timeoutMs: ANSWER_MS }), cron.list()]);
+    const [locks, singletons, elections, schedules] = await Promise.all([
+      list('lock'),
+      list('singleton'),
+      list('leader'),
+      cron.list(),
+    ]);
+    const leaders = listed(observed(elections), byWaiting);
+    return {
+      nowAtMs,
+      problem: null,
+      waiting: locks.reduce((sum, { waiters }) => sum + waiters.length, 0),
+      locks: listed(observed(locks), byWaiting),
+      singletons: listed(observed(singletons), byName),
+      leaders: { ...leaders, shown: await Promise.all(leaders.shown.map(withValue)) },
+      schedules: listed(schedules.filter(({ name }) => fits(name)).map(observedSchedule), byName),
+    };
   } catch (error) {
     return { ...none, problem: hasCode(error, 'no_quorum') ? NO_QUORUM : (error as Error).message };
   }
-  const fits = fitting(find);
-  const kinds = { locks: [] as ObservedLock[], singletons: [] as ObservedLock[], leaders: [] as ObservedLock[] };
-  let waiting = 0;
-  for (const status of all) {
-    if (isLockOfRun(status.key)) continue;
-    const singleton = singletonOf(status.key);
-    const leader = leaderOf(status.key);
-    const key = singleton !== null ? singleton.key : leader !== null ? leader.name : status.key;
-    const lock = observedLock(status, describeName(key));
-    if (singleton === null && leader === null) waiting += lock.waiting;
-    if (fits(lock.name)) kinds[singleton !== null ? 'singletons' : leader !== null ? 'leaders' : 'locks'].push(lock);
-  }
-  const leaders = listed(kinds.leaders, byWaiting);
-  return {
-    nowAtMs,
-    problem: null,
-    waiting,
-    locks: listed(kinds.locks, byWaiting),
-    singletons: listed(kinds.singletons, byName),
-    leaders: { ...leaders, shown: await Promise.all(leaders.shown.map(withWords)) },
-    schedules: listed(schedules.filter(({ name }) => fits(name)).map(observedSchedule), byName),
-  };
 }
 
 /** Those that many wait for come first. */
@@ -77,19 +69,13 @@ function observedLock({ key, holders, waiters }: LockStatus, name: string): Obse
   };
 }
 
-function holderOf({ node, pid, sinceMs, token, permits }: LockTicket): Holder {
+function holderOf({ node, pid, sinceMs, token, permits }: LockRequestStatus): Holder {
   return { node, process: pid.toString(), sinceAtMs: sinceMs, token, permits };
 }
 
-/** With what the leader says of itself. */
-async function withWords(lock: ObservedLock): Promise<ObservedLeader> {
-  if (isTooLong(lock.id)) return { ...lock, says: null };
-  const election = leaderOf(keyOfId(lock.id));
-  const options = { bucket: LOCK_BUCKET, timeoutMs: ANSWER_MS } as const;
-  const said = await kv.get(proclaimedKeyOf(election?.name), options).catch(() => null);
-  const last = readProclaimed(said).at(-1);
-  const isPresent = last !== undefined && lock.holders.some(({ token }) => token === last.token);
-  return { ...lock, says: isPresent ? describeValue(last.value, NAME_MAX) : null };
+async function withValue(lock: ObservedLock): Promise<ObservedLeader> {
+  const current = isTooLong(lock.id) ? null : await leader.current(keyOfId(lock.id), { timeoutMs: ANSWER_MS });
+  return { ...lock, says: current && describeValue(current.value, NAME_MAX) };
 }
 
 function observedSchedule({ next, running, past, ...schedule }: ScheduleStatus): ObservedSchedule {

@@ -19,7 +19,7 @@ import { localBucket } from '../bucket/local.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../bucket/requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../errors.ts';
 import { decodeKey } from '../key.ts';
-import { presentScheduler, refuseNoNode } from '../server/scheduler.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
 import { pause } from '../server/waiting.ts';
 import { isInChange } from './apply-change.ts';
 import { inTurn } from './in-turn.ts';
@@ -96,12 +96,12 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
  * done.
  */
 export async function runHere<T>(
+  at: Scheduler,
   bucket: string,
   request: LocalRequest,
   options: CommonOptions,
   style: Style<T>,
 ): Promise<T | null> {
-  const at = presentScheduler();
   const { env } = at;
   const deadline = env.now() + request.timeoutMs;
   for (let wasHere = false; ; wasHere = true) {

@@ -12,11 +12,8 @@ export const STORE_LOG_CODES = [
   'bucket_error',
   'bucket_info',
   'cluster_error',
-  'lock_error',
-  'lock_info',
   'schedule_error',
   'schedule_info',
-  'singleton_error',
   'watch_error',
 ] as const;
 export type StoreLogCode = (typeof STORE_LOG_CODES)[number];

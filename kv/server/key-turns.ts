@@ -5,7 +5,6 @@
  */
 import { Line, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
-import type { Key } from '../paxos/messages.ts';
 
 /** Tells one that waits that it is its turn, or that it needs none; false when it does not take it. */
 type Offer = (isNeeded: boolean) => boolean;
@@ -15,16 +14,16 @@ const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
 /** There is a line for as long as somebody has the turn. */
-const linesOf: WeakMap<Scheduler, Map<Key, Line<Offer>>> = new WeakMap();
+const linesOf: WeakMap<Scheduler, Map<string, Line<Offer>>> = new WeakMap();
 
 /** The place of one operation in the line of its key. */
 export class Turn {
   readonly #at: Scheduler;
-  readonly #lines: Map<Key, Line<Offer>>;
+  readonly #lines: Map<string, Line<Offer>>;
   readonly #name: string;
   #isHeld = false;
 
-  constructor(at: Scheduler, bucket: string, key: Key) {
+  constructor(at: Scheduler, bucket: string, key: string) {
     this.#at = at;
     this.#name = `${bucket}\0${key}`;
     this.#lines = linesOf.get(at) ?? new KeyMap();

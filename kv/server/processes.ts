@@ -35,3 +35,8 @@ export async function inCallerOrHelper<T>(
     throw hasCode(error, 'exited') ? stopped('Paxtor', ifStopped) : error;
   });
 }
+
+/** Waits without taking a message. It never resolves if the process exits meanwhile. */
+export async function sleepInProcess(self: Self, ms: number): Promise<void> {
+  await self.receive(() => false, { timeoutMs: ms, otherwise: null });
+}

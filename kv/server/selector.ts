@@ -8,15 +8,15 @@
  */
 import { addTo, canonicalKey, nameAtom, removeFrom } from '../../runtime/internal.ts';
 import { encodeKey, invalid, type Checked } from '../key.ts';
-import type { Key } from '../paxos/messages.ts';
 import { isText, union, type Shape } from './shape.ts';
 
 /** The encoding of the key, or of the prefix. */
-export type Selector = { readonly kind: 'key'; readonly key: Key } | { readonly kind: 'prefix'; readonly prefix: Key };
+export type Selector =
+  { readonly kind: 'key'; readonly key: string } | { readonly kind: 'prefix'; readonly prefix: string };
 
 export const isSelector: Shape = union({ key: { key: isText }, prefix: { prefix: isText } });
 
-export type Selects = (key: Key) => boolean;
+export type Selects = (key: string) => boolean;
 
 const BINARY = 'm';
 const SMALL_TUPLE = 'h';
@@ -63,7 +63,7 @@ export function selectsOf(selector: Selector): Selects {
 }
 
 /** What a key is compared by: those that a prefix selects begin with its `commonPart` here. */
-export function bodyOf(key: Key): string {
+export function bodyOf(key: string): string {
   return key.slice(headSize(key));
 }
 
@@ -89,7 +89,7 @@ export class Prefixes<T> {
     if (starts?.size === 0) this.#lengths.delete(start.length);
   }
 
-  *candidates(key: Key): Generator<T> {
+  *candidates(key: string): Generator<T> {
     const body = bodyOf(key);
     for (const [length, starts] of this.#lengths) yield* starts.get(body.slice(0, length)) ?? [];
   }
@@ -100,6 +100,6 @@ function beginsWith(tag: string, elements: string): Selects {
 }
 
 /** How long the tag and the size of a binary, tuple or list are. */
-function headSize(key: Key): number {
+function headSize(key: string): number {
   return key.charAt(0) === SMALL_TUPLE ? 2 : 5;
 }

@@ -36,7 +36,7 @@ export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void>
       unlisten();
       resolve();
     };
-    const timer = env.setTimer(ms, end);
+    const timer = env.setTimer(signal?.aborted === true ? 0 : ms, end);
     const unlisten = onAbort(signal, end);
   });
 }

@@ -5,7 +5,7 @@
 import type { Env } from '../../runtime/index.ts';
 import type { Scheduler } from '../../runtime/internal.ts';
 import type { StateError } from '../errors.ts';
-import type { NodeName } from '../paxos/messages.ts';
+import type { MemberId, NodeName } from '../paxos/messages.ts';
 import { randomId } from '../server/random-id.ts';
 import { DataDirectory, resetCommand } from './data-directory.ts';
 import { storageError, unusable } from './error-messages.ts';
@@ -36,6 +36,11 @@ const slots: WeakMap<Scheduler, Slot> = new WeakMap();
 /** The tables on this thread; null while there are none, as after a disk failure. */
 export function storageAt(at: Scheduler): Storage | null {
   return slots.get(at)?.open?.storage ?? null;
+}
+
+/** The id of the data directory that is open on this thread, or null. */
+export function memberIdAt(at: Scheduler): MemberId | null {
+  return slots.get(at)?.open?.saved.id ?? null;
 }
 
 /** Resolves when the replica that was last closed on this thread has released its directory. */

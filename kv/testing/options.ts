@@ -3,7 +3,7 @@ import { assertKnown, BadArgumentError, describeValue } from '../../runtime/inte
 import { assertQuorateOptions, type QuorateOptions } from '../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
 
-export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'locks' | 'storage'> {
+export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'storage'> {
   /** How many there are: `n1`, `n2`, ...; default 3. */
   readonly nodes?: number;
   /** Decides everything that is left to chance, as which message comes first. Default 1. */
@@ -22,7 +22,7 @@ export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'cl
 export interface CheckedOptions extends Pick<Required<TestClusterOptions>, 'nodes' | 'seed' | 'latencyMs' | 'program'> {
   readonly epochMs: number;
   /** For `startQuorate`. */
-  readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'locks' | 'storage'>;
+  readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'storage'>;
 }
 
 const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
@@ -33,7 +33,7 @@ const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
   program: true,
   buckets: true,
   clusterSize: true,
-  locks: true,
+  leaseMs: true,
   storage: true,
 };
 /** The network counts them in six bits. */

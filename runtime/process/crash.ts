@@ -17,6 +17,8 @@ export interface ServerFace {
   readonly children: readonly Pid[];
   readonly state: unknown;
   readonly lastMessage: unknown;
+  /** The asynchronous callback that is handling `lastMessage`, or null. */
+  readonly pendingCallback?: Promise<void> | null;
   /** It ends by its own doing with a reason that was not meant. */
   readonly isFailing: boolean;
   /** Called however it ends, while it has its links. */

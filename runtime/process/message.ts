@@ -131,10 +131,9 @@ export function isNodeDown(node?: string): (message: unknown) => message is Tupl
     isTagged(message, NODEDOWN, 2) && isAtom(message[1]) && (node === undefined || message[1].name === node);
 }
 
-/** `{'$gen_cast', Message}`; or with a `From` behind it, of one who wants to hear that it was taken. */
+/** `{'$gen_cast', Message}` */
 export function isCast(message: unknown): message is Tuple {
-  if (!(message instanceof Tuple) || message[0] !== GEN_CAST) return false;
-  return message.length === 2 || (message.length === 3 && isFrom(message[2]));
+  return message instanceof Tuple && message[0] === GEN_CAST && message.length === 2;
 }
 
 /** `{Pid, Tag}`: where an answer goes. */

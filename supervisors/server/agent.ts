@@ -59,12 +59,8 @@ const ELSEWHERE: Atom = nameAtom('$agent_elsewhere');
 type AnyFunction = (state: unknown) => unknown;
 
 class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, unknown, () => unknown> {
-  override async init(create: () => unknown, handed?: unknown): Promise<InitResult<unknown>> {
-    return Next.ok(handed === undefined ? await create() : handed);
-  }
-
-  override handOver(state: unknown): unknown {
-    return state;
+  override async init(create: () => unknown): Promise<InitResult<unknown>> {
+    return Next.ok(await create());
   }
 
   override handleCall(request: unknown, _from: From, state: unknown): MaybePromise<CallResult<unknown, unknown>> {

@@ -83,11 +83,8 @@ export class GenServer<
   Info = unknown,
   InitArgs = void,
 > extends Behaviour<Requests, Cast, InitArgs> {
-  /**
-   * Called first, in the new process; the starter waits for it. `handed`: what `handOver` of the server before it gave,
-   * undefined when there was none.
-   */
-  init(_args: InitArgs, _handed?: unknown): MaybePromise<InitResult<State>> {
+  /** Called first, in the new process. The starter waits for it. */
+  init(_args: InitArgs): MaybePromise<InitResult<State>> {
     return Next.ok(undefined as State);
   }
 
@@ -116,24 +113,6 @@ export class GenServer<
   terminate(_reason: unknown, _state: State): unknown {
     return undefined;
   }
-
-  /**
-   * A server that has one name in the cluster (`Paxtor.name`) is asked to end here and go on elsewhere, or to sleep
-   * until it is needed: what this returns goes to the next `init`, whatever node that is on. Called before `terminate`,
-   * after all that had come before. Nothing is handed over when the server fails or its node is lost.
-   *
-   * ```ts
-   * class Visits extends GenServer<number, Call<'add', number>> {
-   *   override init(_args: void, handed: number = 0): InitResult<number> {
-   *     return Next.ok(handed);
-   *   }
-   *   override handOver(count: number): number {
-   *     return count;
-   *   }
-   * }
-   * ```
-   */
-  handOver?(state: State): unknown;
 
   /** @internal runs an instance in the process `self`, which was made for it */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {

@@ -22,8 +22,8 @@ import {
 } from '../../runtime/index.ts';
 import {
   assertAlive,
-  assertSendable,
   follower,
+  GEN_CALL,
   givingWay,
   hurryTo,
   innerOf,
@@ -38,24 +38,22 @@ import {
   type Follower,
   type ServerFace,
 } from '../../runtime/internal.ts';
-import { BAD_RETURN_VALUE, EXIT, GEN_CALL, IGNORE, OK, SYSTEM, TIMEOUT } from '../atoms.ts';
+import { BAD_RETURN_VALUE, EXIT, IGNORE, OK, SYSTEM, TIMEOUT } from '../atoms.ts';
 import type { ServerName } from '../start/names.ts';
 import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
 import { replyTo } from './call.ts';
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
-import { endHandedOver, giveHanded, limitEnd, readArgs, readHandOver, Rest, takeCast } from './hand-over.ts';
+import { exitRetired, IdleTimer, readRetirement, refuseWaitingCalls } from './retire.ts';
 import { answerSystem, type SystemTarget } from './system.ts';
 
 /** What the loop needs of a server. */
 export interface ServerCallbacks {
-  /** `handed`: what the server before it has handed over; see hand-over.ts. */
-  init(args: unknown, handed?: unknown): unknown;
+  init(args: unknown): unknown;
   handleCall(request: unknown, from: From, state: unknown): unknown;
   handleCast(message: unknown, state: unknown): unknown;
   handleInfo(message: unknown, state: unknown): unknown;
   handleContinue(term: unknown, state: unknown): unknown;
   terminate(reason: unknown, state: unknown): unknown;
-  handOver?(state: unknown): unknown;
   childPids?(): readonly Pid[];
   /** What people are told that runs here; default: a server of the class's name. */
   readonly face?: Face;
@@ -102,12 +100,13 @@ class ServerProcess implements ServerFace, SystemTarget {
   readonly parent: Pid;
   state: unknown = undefined;
   lastMessage: unknown = undefined;
+  pendingCallback: Promise<void> | null = null;
   isFailing = false;
   isSuspended = false;
   isTraced = false;
   readonly #server: ServerCallbacks;
   #timeoutMs: number | undefined = undefined;
-  #rest: Rest | null = null;
+  #idle: IdleTimer | null = null;
   #continuation: unknown = NONE;
   /** The caller that the callback which runs now may answer. */
   #from: From | null = null;
@@ -143,7 +142,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     };
     let outcome: unknown;
     try {
-      outcome = await this.#server.init(...readArgs(args));
+      outcome = await this.#server.init(args);
     } catch (thrown) {
       if (thrown instanceof Error) {
         await refuse(reasonOf(thrown));
@@ -180,16 +179,18 @@ class ServerProcess implements ServerFace, SystemTarget {
       const message = queued ?? (await this.#next());
       assertAlive(this.self);
       const pending = follower === null ? this.#handle(message) : this.#handleFollowed(message, follower);
-      if (pending !== null) await pending;
+      if (pending === null) continue;
+      await (this.pendingCallback = pending);
+      this.pendingCallback = null;
     }
   }
 
   #next(): Promise<unknown> {
     if (this.isSuspended) return this.self.receive((message): message is Tuple => this.#isUrgent(message));
-    if (this.#rest !== null) {
-      const restMs = this.#rest.leftMs();
-      const isFirst = restMs < (this.#timeoutMs ?? Infinity);
-      if (isFirst) return this.self.receive({ timeoutMs: restMs, otherwise: this.#rest.message });
+    if (this.#idle !== null) {
+      const idleMs = this.#idle.remainingMs();
+      const isFirst = idleMs < (this.#timeoutMs ?? Infinity);
+      if (isFirst) return this.self.receive({ timeoutMs: idleMs, otherwise: this.#idle.message });
     }
     if (this.#timeoutMs === undefined) return this.self.receive();
     return this.self.receive({ timeoutMs: this.#timeoutMs, otherwise: TIMEOUT });
@@ -223,7 +224,7 @@ class ServerProcess implements ServerFace, SystemTarget {
       if (!(message instanceof Tuple)) return this.#info(message);
       const tag = message[0];
       if (tag === GEN_CALL && message.length === 3 && isFrom(message[1])) return this.#call(message[1], message[2]);
-      if (isCast(message)) return this.#cast(takeCast(this.self, message));
+      if (isCast(message)) return this.#cast(message[1]);
       if (tag === EXIT && this.#isParentExit(message)) return this.#terminate(message[2], undefined, true);
       return this.#info(message);
     } catch (thrown) {
@@ -233,14 +234,14 @@ class ServerProcess implements ServerFace, SystemTarget {
 
   #call(from: From, request: unknown): Promise<void> | null {
     this.#timeoutMs = undefined;
-    this.#rest?.onUse();
+    this.#idle?.onUse();
     this.#from = from;
     return this.#take(this.#server.handleCall(request, from, this.state));
   }
 
   #cast(message: unknown): Promise<void> | null {
     this.#timeoutMs = undefined;
-    this.#rest?.onUse();
+    this.#idle?.onUse();
     return this.#take(this.#server.handleCast(message, this.state));
   }
 
@@ -344,24 +345,19 @@ class ServerProcess implements ServerFace, SystemTarget {
     assertAlive(this.self);
   }
 
-  async #handOver(from: From, leaveMs: number | null): Promise<void> {
-    let handed: unknown;
-    limitEnd(this.self, leaveMs, () => endHandedOver(this.self, from, handed, Exit.killed));
-    try {
-      const given = await this.#server.handOver?.(this.state);
-      assertSendable(given, 'handOver()');
-      handed = given;
-    } catch (thrown) {
-      return this.#terminate(reasonOf(thrown), thrown);
-    }
+  async #retire(shutdownMs: number): Promise<void> {
+    const { self } = this;
+    const kill = (): void => exitRetired(self, Exit.killed);
+    const timer = shutdownMs === Infinity ? null : innerOf(self).scheduler.env.setTimer(shutdownMs, kill, true);
     try {
       await this.#leave(Exit.shutdown);
     } catch (failure) {
-      assertAlive(this.self);
-      giveHanded(this.self, from, handed);
+      refuseWaitingCalls(self);
       throw failure;
+    } finally {
+      timer?.cancel();
     }
-    endHandedOver(this.self, from, handed);
+    exitRetired(self, Exit.shutdown);
   }
 
   /** As OTP has it, the caller is answered when `terminate` is through, also when that failed. */
@@ -374,10 +370,10 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   #system(from: From, request: unknown): Promise<void> | null {
-    const asked = readHandOver(request);
-    if (asked?.idleMs === 0) return this.#handOver(from, asked.leaveMs);
-    if (asked !== null) {
-      this.#rest = new Rest(this.self, from, asked);
+    const retirement = readRetirement(request);
+    if (retirement?.idleMs === 0) return this.#retire(retirement.shutdownMs);
+    if (retirement !== null) {
+      this.#idle = new IdleTimer(this.self, retirement);
       return null;
     }
     const end = answerSystem(this, from, request);

@@ -36,7 +36,7 @@ const FLOORS: Readonly<Record<string, string>> = {
   runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
   kv:
-    'paxos server storage membership bucket operations watch roles locks keys leader schedule singletons ' +
+    'paxos server storage membership bucket operations watch roles keys backends coordination ' +
     'observe node backup otel testing paxtor.ts index.ts cli cli.ts',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -69,6 +69,15 @@ function checkRuntimeImport(line: string, path: string): string | undefined {
   const target = importedPath(line, path);
   if (target === undefined || !/^runtime\/(?!(?:index|erlang\/index|internal)\.ts$)/.test(target)) return undefined;
   return `${target}: import public names from runtime/index.ts and all others from runtime/internal.ts`;
+}
+
+/** Coordination must run on every backend, so it knows the `Registers` interface and nothing behind it. */
+function checkCoordinationImport(line: string, path: string): string | undefined {
+  const target = importedPath(line, path);
+  const allowed =
+    /^(?:runtime|supervisors|kv\/(?:coordination|server))\/|^kv\/(?:backends\/registers|keys\/fence)\.ts$/;
+  if (target === undefined || allowed.test(target) || FOR_ALL.test(target)) return undefined;
+  return `${target}: kv/coordination may use only the Registers interface of kv/backends/registers.ts`;
 }
 
 /** Checks the order of directories within a layer. The compiler checks the order of the layers. */
@@ -104,6 +113,7 @@ const RULES: readonly Rule[] = [
     'list the names, each is a decision',
   ),
   { name: 'arrow', applies: (path) => folderOf(path) in MAY_IMPORT, check: checkImport },
+  { name: 'backend', applies: (path) => folderOf(path) === 'kv/coordination', check: checkCoordinationImport },
   { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
     name: 'line-length',

@@ -1,112 +1,120 @@
-/**
- * Singletons: one process of a name in the whole cluster. Who uses the name first, on any node, has the process started
- * on one of them. What runs holds the lock of its name, so there are never two.
- */
+/** Singleton actors: one process per key in the cluster, which the first call starts and a lock keeps unique. */
+import type { Pid, Self } from '../../../runtime/index.ts';
 import {
   afterTurn,
   currentSelf,
   definedOf,
   describeValue,
+  innerOf,
+  messageOf,
+  nameAtom,
   runningScheduler,
+  tuple2,
   type Scheduler,
 } from '../../../runtime/internal.ts';
-import type { Pid, Self, Tuple } from '../../../runtime/index.ts';
-import type { BehaviourClass, ChildSpec, NameOfServer, NameRegistry, ViaName } from '../../../supervisors/index.ts';
 import type {
+  BehaviourClass,
+  ChildSpec,
   DynamicSupervisor,
   DynamicSupervisorClass,
+  NameOfServer,
+  NameRegistry,
   ServerPid,
   SpecOfServer,
   Supervisor,
   SupervisorClass,
+  ViaName,
 } from '../../../supervisors/index.ts';
 import type { ArgsOf } from '../../../supervisors/server/gen-server-types.ts';
 import { inTurn, sendAs } from '../../../supervisors/start/names.ts';
+import type { RegisterKey } from '../../backends/registers.ts';
+import { refuseOption } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
-import { StoreError } from '../../errors.ts';
-import type { Hold } from '../../locks/hold.ts';
-import type { Key } from '../../paxos/messages.ts';
-import { presentScheduler, refuseNoNode } from '../../server/scheduler.ts';
-import { lookUp, moveAway, castSurely, tellLost, whereIs, type Named } from './find.ts';
-import { encodedLockKeyOf, lockKeyOf } from './messages.ts';
-import { readSingletonOptions, type SingletonOptions } from './options.ts';
-import { holdOf } from './runner.ts';
-import { checkSingleton, type SingletonSpec } from './spec.ts';
-import { standBy, standByForEver } from './stand-by.ts';
+import { accepted, invalid } from '../../key.ts';
 import { inCallerOrHelper } from '../../server/processes.ts';
+import { presentScheduler, refuseNoNode } from '../../server/scheduler.ts';
+import type { Hold } from '../locks/hold.ts';
+import { log } from '../log-messages.ts';
+import { findSingleton, jobOf, lookUpSingleton, moveSingleton, type SingletonRef } from './find.ts';
+import { singletonKey } from './messages.ts';
+import { readSingletonOptions, type SingletonOptions } from './options.ts';
+import { findHold } from './running.ts';
+import { readSingletonSpec, type SingletonSpec } from './spec.ts';
+import { standBy, standByForever } from './standby.ts';
 
-/** How a singleton is kept in its supervisor, as any child. */
-export type StandingOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>>;
+export type SingletonChildOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>> &
+  Pick<SingletonOptions, 'classId'>;
 
 type WithoutArguments<T extends BehaviourClass> =
-  undefined extends ArgsOf<InstanceType<T>> ? unknown : 'its init takes an argument: give Class.childSpec(argument)';
+  undefined extends ArgsOf<InstanceType<T>> ? unknown : 'its init takes an argument: pass Class.childSpec(argument)';
 
-/** A class of supervisors that needs nothing to start. */
+/** A supervisor class whose `init` takes no argument. */
 type TreeWithoutArguments =
   | SupervisorClass<{ init: (args: undefined) => ReturnType<Supervisor['init']> }>
   | DynamicSupervisorClass<{ init: (args: undefined) => ReturnType<DynamicSupervisor['init']> }>;
 
-/** A class that the first signature of `name` refuses fits no other. */
+/** Keeps a class that the first overload of `name` refuses from matching the last one. */
 interface NoClass {
   readonly prototype?: undefined;
 }
 
-const standing: WeakMap<Scheduler, Map<Key, true>> = new WeakMap();
+/** The eager singletons that a thread already stands by for. */
+const standbysAt: WeakMap<Scheduler, Map<RegisterKey, true>> = new WeakMap();
+/** Many casts may have waited for the same lookup, but its error is logged once. */
+const loggedErrors: WeakSet<object> = new WeakSet();
 
-/** The registry of one name: whoever is looked up is there. */
+/** A registry with one name, which always resolves to a process. */
 class SingletonName implements NameRegistry {
   readonly name = 'Paxtor';
-  readonly named: Named;
+  readonly ref: SingletonRef;
 
-  constructor(named: Named) {
-    this.named = named;
-  }
-
-  send(name: unknown, cast: unknown, self: Self): void {
-    const [at, { named }, send] = [presentScheduler(), this, sendAs(self)];
-    // only of a class is it known that it runs as a server, which says what it has taken
-    const isClass = typeof named.start !== 'function' && 'server' in named.start;
-    const surely = (_to: Pid, made: unknown): void => castSurely(at, named, (made as Tuple)[1], send);
-    inTurn(self, { via: this, name }, cast, isClass ? surely : send, (error) => tellLost(at, named, error as Error));
+  constructor(ref: SingletonRef) {
+    this.ref = ref;
   }
 
   whereis(): Pid | Promise<Pid> {
-    return whereIs(presentScheduler(), this.named);
+    return findSingleton(presentScheduler(), this.ref);
   }
 
-  after(_name: unknown, gone: Pid): Pid | Promise<Pid> {
-    return whereIs(presentScheduler(), this.named, gone);
+  after(_name: unknown, exited: Pid): Pid | Promise<Pid> {
+    return findSingleton(presentScheduler(), this.ref, exited);
   }
 
-  /** Nobody can be started under it: its own process has it from the first use on. */
+  send(name: unknown, cast: unknown, self: Self): void {
+    const at = presentScheduler();
+    inTurn(self, { via: this, name }, cast, sendAs(self), (error) => {
+      if (loggedErrors.has(Object(error) as object)) return;
+      loggedErrors.add(Object(error) as object);
+      log(at, { code: 'singleton_cast_lost', name: describeValue(name), detail: messageOf(error) });
+    });
+  }
+
+  /** No other process can be started under the name. */
   register(): boolean {
     return false;
   }
 
   unregister(): void {
-    // it ends with its process
+    // The name ends with its process.
   }
 }
 
 /**
- * The name of the one process of `key` in the cluster. Starts nothing: the first call, cast or `whereis` on any node
- * does, on one of the nodes, and all later ones reach that same process. Names made twice, or on several nodes, are the
- * same.
+ * Returns the name of the singleton for `key`. It starts nothing: the first call, cast or `whereis` on any node starts
+ * the process on one of the nodes, and all later ones reach that process.
  *
  * ```ts
  * const counter = Paxtor.name('visits', Counter);
  * await Counter.call(counter, 'increment');
  * ```
  *
- * An init that takes an argument gets it by `Class.childSpec(argument)` in the place of the class. A node with the
- * cookie can have the class started with any other: see SECURITY.md.
+ * If `init` takes an argument, pass `Class.childSpec(argument)` instead of the class.
  *
- * A use rejects with a StartError when the init of the process failed; the next one tries again. It waits while the
- * process starts, while it is taken over from a node that was lost, and without a quorum (`timeout` after `timeoutMs`);
- * it is refused with `overloaded` when more than `waitingMax` wait already. A cast is lost where a call would reject,
- * and the log says so.
+ * A call waits during the start, during a failover and without a quorum, and rejects with `timeout` after `timeoutMs`.
+ * It rejects with a StartError if `init` fails, with `overloaded` if `waitingMax` calls already wait, and with
+ * `invalid_value` if the key runs another class. In these cases a cast is dropped and logged.
  *
- * @throws `invalid_value`, `bad_child_spec`; with `eager`, `no_node`
+ * @throws `invalid_value`, `bad_child_spec`, and with `eager`, `no_node`
  */
 export function name<T extends BehaviourClass>(
   key: unknown,
@@ -124,93 +132,95 @@ export function name(
   options?: SingletonOptions,
 ): ViaName;
 export function name(key: unknown, spec: SingletonSpec, options: SingletonOptions = {}): ViaName {
-  const of = 'Paxtor.name';
-  const checked = checkSingleton(of, key, spec);
-  const lockKey = encodedLockKeyOf(of, key);
-  const { eager, ...more } = readSingletonOptions(of, options, checked.sent !== null);
-  const named = { ...checked, lockKey, ...more };
-  if (eager) standByOnce(presentScheduler(), named);
-  return { via: new SingletonName(named), name: key };
+  const operation = 'Paxtor.name';
+  const { eager, ...checked } = readSingletonOptions(operation, options);
+  const ref = {
+    ...readSingletonSpec(operation, key, spec, options.classId),
+    ...checked,
+    lockKey: singletonKey(operation, key),
+  };
+  if (ref.sent === null && (ref.placement ?? 'local') !== 'local')
+    throw refuseOption(
+      operation,
+      'placement',
+      'a function runs only on its own node; pass a class or { module, exported, args }',
+    );
+  if (eager) standByOnce(presentScheduler(), ref);
+  return { via: new SingletonName(ref), name: key };
 }
 
 /**
- * The process of a name, which is started if there is none.
+ * Resolves to the process of a singleton, and starts it if necessary. Rejects as a call to the name does.
  *
  * ```ts
  * const pid = await Paxtor.whereis(Paxtor.name('visits', Counter));
  * ```
- *
- * Rejects as a use of the name does.
  */
 export function whereis<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server>>;
 export function whereis(given: ViaName): Promise<Pid>;
 export async function whereis(given: ViaName): Promise<Pid> {
-  const named = namedOf('Paxtor.whereis', given);
+  const ref = refOf('Paxtor.whereis', given);
   const at = runningScheduler() ?? (await refuseNoNode());
-  // whoever has just heard of the end of the one before wants the next one: let this thread hear of it too
+  // The caller may have just seen the process exit. The cache needs a turn to see that too.
   await afterTurn(at.env);
-  return whereIs(at, named);
+  return findSingleton(at, ref);
 }
 
 /**
- * The process of a name, or undefined; never starts one.
+ * Resolves to the process of a singleton, or to undefined if it is not running or its node is unreachable. It never
+ * starts the singleton. Without a quorum it rejects with `timeout`.
  *
  * ```ts
  * const isRunning = (await Paxtor.lookup(counter)) !== undefined;
  * ```
- *
- * Undefined also for one whose node cannot be reached from here. Rejects with `timeout` without a quorum.
  */
 export function lookup<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server> | undefined>;
 export function lookup(given: ViaName): Promise<Pid | undefined>;
 export function lookup(given: ViaName): Promise<Pid | undefined> {
-  const named = namedOf('Paxtor.lookup', given);
-  return inCallerOrHelper('not-applied', (self) => lookUp(self, named));
+  const ref = refOf('Paxtor.lookup', given);
+  return inCallerOrHelper('not-applied', (self) => lookUpSingleton(self, ref));
 }
 
 /**
- * Moves the process of a name to another node, and resolves to the new one. It is asked to end within the `shutdown`
- * time of its child spec; what its `handOver` gives, 1 MiB at most, goes to the next `init`. Calls and casts that it
- * has not begun go to the next one; a call that it has begun and not answered rejects with `exit`. A cast that is on
- * its way just then is sent again, if the singleton is given by a class.
+ * Restarts a singleton on another node, and resolves to the new process. Its running call finishes within the
+ * `shutdown` time of its child spec, and waiting calls go to the new process. Its state is not moved.
  *
  * ```ts
  * const pid = await Paxtor.move(Paxtor.name('visits', Counter));
  * ```
  *
- * Resolves to the present process when no other node says within a second that it can run it (for an eager one: stands
- * by), and starts one when there is none. Rejects as a use of the name does.
+ * If no other node can run the singleton, it stays where it is. Rejects as a call to the name does.
  */
 export function move<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server>>;
 export function move(given: ViaName): Promise<Pid>;
 export function move(given: ViaName): Promise<Pid> {
-  const named = namedOf('Paxtor.move', given);
-  return inCallerOrHelper('unknown', (self) => moveAway(self, named));
+  const ref = refOf('Paxtor.move', given);
+  return inCallerOrHelper('unknown', (self) => moveSingleton(self, ref));
 }
 
 /**
- * A singleton that always runs, for the supervision tree of every node: one of them runs it, the others stand by, and
- * one takes over when it ends or its node is lost.
+ * A singleton that always runs, as a child for the supervision tree of every node. One node runs it, and the others are
+ * standbys. If it exits, its supervisor restarts the child as a standby. A lost lock does not count as a failure.
  *
  * ```ts
  * const children = [Paxtor.childSpec('reports', Reporter)];
  * ```
  *
- * When it ends by itself the supervisor of its node starts it again as any child, which then stands by. When only the
- * lock was lost that node stands by again, and its supervisor has nothing to restart.
- *
  * @throws `invalid_value`, `bad_child_spec`
  */
-export function childSpec(key: unknown, spec: SingletonSpec, options: StandingOptions = {}): ChildSpec {
-  const job = { ...checkSingleton('Paxtor.childSpec', key, spec), idleMs: null };
+export function childSpec(
+  key: unknown,
+  spec: SingletonSpec,
+  { classId, ...options }: SingletonChildOptions = {},
+): ChildSpec {
+  const job = { ...readSingletonSpec('Paxtor.childSpec', key, spec, classId), idleMs: null };
   const start = (self: Self): Pid => self.spawnLink((own) => standBy(own, job));
-  return { id: lockKeyOf(key), start, type: 'supervisor', ...definedOf(options) };
+  return { id: tuple2(nameAtom('$singleton'), key), start, type: 'supervisor', ...definedOf(options) };
 }
 
 /**
- * The hold of the singleton that the calling process is, or is supervised by: its `token` grows with each run of that
- * name, its `signal` aborts when somebody else may run it. Undefined in any other process, and on other threads than
- * that of the name's first use.
+ * The hold of the singleton that the calling process is, or is supervised by on the same thread. Its `token` increases
+ * with each start of the singleton. It is undefined in any other process.
  *
  * ```ts
  * const { token } = Paxtor.hold() as Hold;
@@ -218,21 +228,21 @@ export function childSpec(key: unknown, spec: SingletonSpec, options: StandingOp
  */
 export function hold(): Hold | undefined {
   const self = currentSelf();
-  return self === undefined ? undefined : holdOf(self);
+  return self && findHold(innerOf(self).scheduler, self.pid);
 }
 
-/** A name that is made twice stands by once. */
-function standByOnce(at: Scheduler, named: Named): void {
-  let all = standing.get(at);
-  if (all === undefined) standing.set(at, (all = new KeyMap()));
-  if (all.has(named.lockKey)) return;
-  all.set(named.lockKey, true);
-  at.spawn((self) => standByForEver(self, named));
+function standByOnce(at: Scheduler, ref: SingletonRef): void {
+  const standbys = standbysAt.get(at) ?? new KeyMap<true>();
+  if (standbys.has(ref.lockKey)) return;
+  standbysAt.set(at, standbys.set(ref.lockKey, true));
+  at.spawn((self) => standByForever(self, jobOf(ref)));
 }
 
-function namedOf(of: string, given: ViaName): Named {
+function refOf(operation: string, given: ViaName): SingletonRef {
   const via: unknown = (given as Partial<ViaName> | null)?.via;
-  if (via instanceof SingletonName) return via.named;
-  const text = `${of}: takes a name that Paxtor.name made, not ${describeValue(given)}`;
-  throw new StoreError('invalid_value', 'not-applied', text);
+  if (via instanceof SingletonName) return via.ref;
+  return accepted(
+    operation,
+    invalid('name', `the argument must come from Paxtor.name, but it is ${describeValue(given)}`),
+  );
 }

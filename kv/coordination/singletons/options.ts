@@ -1,27 +1,22 @@
-/** Options of singletons: a wrong one is an `invalid_value` that names it. */
+/** The options of singletons. An invalid option is an `invalid_value` that names it. */
 import { findUnknownOption, refuseOption } from '../../errors.ts';
 import type { SingletonPlacement } from './placement.ts';
 
 export interface SingletonOptions {
-  /**
-   * Do not wait for the first use: this node stands by, as do all that say so, and one of them runs it at any time. One
-   * that fails again and again is tried again after a while.
-   */
+  /** Keeps the singleton running without a call. Every node that sets this is a standby, and one of them runs it. */
   readonly eager?: boolean;
-  /** See `SingletonPlacement`. */
   readonly placement?: SingletonPlacement;
-  /**
-   * After so many milliseconds without a call or cast it ends, to be started again by the next use; what its `handOver`
-   * gives is kept until then. Only servers sleep. Default: never.
-   */
+  /** A server stops after this long without a call or cast, and the next one starts it again. Default: never. */
   readonly idleMs?: number;
-  /** How long a use waits for the process to run; default 10 s. */
+  /** How long a call waits for the singleton to run. Default: 10,000 ms. */
   readonly timeoutMs?: number;
-  /** How many uses of one thread may wait for it; default 10,000. */
+  /** How many calls and casts of one thread may wait for the singleton to run. Default: 10,000. */
   readonly waitingMax?: number;
+  /** Identifies the class across nodes. Default: its name. After a rename, pass the former name. */
+  readonly classId?: string;
 }
 
-export interface ReadSingletonOptions {
+export interface CheckedSingletonOptions {
   readonly eager: boolean;
   readonly placement: SingletonPlacement | undefined;
   readonly idleMs: number | null;
@@ -29,35 +24,28 @@ export interface ReadSingletonOptions {
   readonly waitingMax: number;
 }
 
-const TIMEOUT_MS_DEFAULT = 10_000;
-const WAITING_MAX_DEFAULT = 10_000;
-const NAMES: readonly string[] = ['eager', 'placement', 'idleMs', 'timeoutMs', 'waitingMax'];
+const NAMES: readonly string[] = ['eager', 'placement', 'idleMs', 'timeoutMs', 'waitingMax', 'classId'];
 
-/** `isMovable`: other nodes can start it too. @throws `invalid_value` */
-export function readSingletonOptions(of: string, options: SingletonOptions, isMovable: boolean): ReadSingletonOptions {
-  if (typeof options !== 'object' || (options as unknown) === null)
-    throw refuseOption(of, '', 'options must be an object');
+/** @throws `invalid_value` */
+export function readSingletonOptions(operation: string, options: SingletonOptions): CheckedSingletonOptions {
+  const check = (isValid: boolean, name: string, text: string): void => {
+    if (!isValid) throw refuseOption(operation, name, text);
+  };
+  check(typeof options === 'object' && options !== null, '', 'options must be an object');
   const unknown = findUnknownOption(options, NAMES);
-  if (unknown !== null) throw refuseOption(of, unknown.name, unknown.text);
-  const { eager = false, placement, idleMs = null } = options;
-  const { timeoutMs = TIMEOUT_MS_DEFAULT, waitingMax = WAITING_MAX_DEFAULT } = options;
-  if (typeof eager !== 'boolean') throw refuseOption(of, 'eager', 'eager must be true or false');
-  if (idleMs !== null && !(Number.isFinite(idleMs) && idleMs > 0))
-    throw refuseOption(of, 'idleMs', 'idleMs must be a number of milliseconds above 0');
-  if (eager && idleMs !== null) throw refuseOption(of, 'idleMs', 'what is eager always runs: give idleMs or eager');
-  if (placement !== undefined && placement !== 'local' && placement !== 'hash' && typeof placement !== 'function')
-    throw refuseOption(of, 'placement', "placement must be 'local', 'hash' or a function that chooses a node");
-  if (placement !== undefined && placement !== 'local' && !isMovable) {
-    const text = 'a function runs only where it is, so placement can only be';
-    throw refuseOption(
-      of,
-      'placement',
-      `${text} 'local': give a class, or { module, exported, args }, to place it elsewhere`,
-    );
-  }
-  if (typeof timeoutMs !== 'number' || !(timeoutMs > 0))
-    throw refuseOption(of, 'timeoutMs', 'timeoutMs must be a number of milliseconds');
-  if (!Number.isSafeInteger(waitingMax) || waitingMax < 1)
-    throw refuseOption(of, 'waitingMax', 'waitingMax must be a whole number from 1');
-  return { eager, placement: isMovable ? placement : 'local', idleMs, timeoutMs, waitingMax };
+  if (unknown !== null) throw refuseOption(operation, unknown.name, unknown.text);
+  const { eager = false, placement, idleMs = null, timeoutMs = 10_000, waitingMax = 10_000, classId = '' } = options;
+  check(typeof eager === 'boolean', 'eager', 'eager must be true or false');
+  check(
+    idleMs === null || (Number.isFinite(idleMs) && idleMs > 0),
+    'idleMs',
+    'idleMs must be a positive number of milliseconds',
+  );
+  check(!eager || idleMs === null, 'idleMs', 'an eager singleton always runs, so pass either idleMs or eager');
+  const isPlacement = [undefined, 'local', 'hash'].includes(placement as string) || typeof placement === 'function';
+  check(isPlacement, 'placement', "placement must be 'local', 'hash' or a function that chooses a node");
+  check(typeof timeoutMs === 'number' && timeoutMs > 0, 'timeoutMs', 'timeoutMs must be a number of milliseconds');
+  check(Number.isSafeInteger(waitingMax) && waitingMax > 0, 'waitingMax', 'waitingMax must be a positive integer');
+  check(typeof classId === 'string', 'classId', 'classId must be a string');
+  return { eager, placement, idleMs, timeoutMs, waitingMax };
 }

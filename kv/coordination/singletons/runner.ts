@@ -1,293 +1,217 @@
 /**
- * The process behind a singleton: it takes the lock of the name, starts the singleton under itself, tells whoever asks
- * where it is, and ends with it. So there are never two: the lock goes to the next runner when this one has ended, or
- * when it must have ended by the clock of its node, which is cut off.
+ * The runner of a singleton: a process that holds the lock on the name, starts the singleton as its child, tells callers
+ * the child's pid, and exits with it. It runs on the singleton's thread, so that it can end the singleton at once.
  */
+import { Exit, isExit, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
 import {
+  assertAlive,
   describeValue,
   GEN_CALL,
   innerOf,
-  isAnswerTo,
   nameAtom,
+  onAbort,
   runProcess,
   tuple2,
   type Scheduler,
 } from '../../../runtime/internal.ts';
-import { isExit, isTagged, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../../runtime/index.ts';
 import { isRequest, replyTo, type RequestMessage } from '../../../supervisors/server/call.ts';
-import { askToHandOver, readHandedOver, type HandedOver } from '../../../supervisors/server/hand-over.ts';
-import type { StartResult } from '../../../supervisors/start/start.ts';
-import { startChildProcess } from '../../../supervisors/supervisor/start-child.ts';
-import type { Hold, TicketHold } from '../../locks/hold.ts';
-import type { LossReason } from '../../locks/messages.ts';
-import { obtain } from '../../locks/obtain.ts';
-import type { Manner } from '../../paxos/tickets.ts';
-import { castTerm, castTo, tellTrouble } from '../../server/cast.ts';
-import { endHandingOver, findKept, forgetKept, keep, kindOf, startAfter, tellIfKilled } from './hand-over.ts';
-import {
-  AGAIN,
-  encodedLockKeyOf,
-  LOCK_LOST,
-  lockKeyOf,
-  MOVE,
-  MOVED,
-  NAMES_SERVER,
-  NODE_STOPS,
-  WHERE,
-} from './messages.ts';
-import { askRunner, canMove, startNext } from './runners.ts';
-import type { Job } from './spec.ts';
-import { Tree } from './tree.ts';
-import { markInternal } from '../../server/processes.ts';
+import { askToRetire, exitRetired, skipBacklog } from '../../../supervisors/server/retire.ts';
+import { moduleOf } from '../../../supervisors/start/start-class.ts';
+import { endChild, startChildProcess } from '../../../supervisors/supervisor/start-child.ts';
+import { asStoreError } from '../../errors.ts';
+import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { pause } from '../../server/waiting.ts';
+import { acquire } from '../locks/acquire.ts';
+import type { Hold, LockHold } from '../locks/hold.ts';
+import { isLockLostReason, lockLostReason } from '../locks/process-lock.ts';
+import { log } from '../log-messages.ts';
+import { liveEntries } from '../service/client.ts';
+import { AGAIN, ERROR, MOVE, OK, singletonKey, WHERE, type RunnerRole } from './messages.ts';
+import { chooseOtherNode, startRunnerOn } from './placement.ts';
+import { addRunning, type RunningSingleton } from './running.ts';
+import type { SingletonJob } from './spec.ts';
+import { SingletonTree } from './tree.ts';
 
-const OK: Atom = nameAtom('ok');
-const ERROR: Atom = nameAtom('error');
 const IGNORE: Atom = nameAtom('ignore');
-const WAITED: Atom = nameAtom('$waited');
-/** How much sooner than the runner itself others may know that it has the lock. */
-const GRANTED_WITHIN_MS = 1000;
-/** Whoever has a runner started asks it at once. */
-const ASKED_WITHIN_MS = 5000;
-/** How long a runner that was asked for tries to get the lock while there is no quorum. */
-const LOCK_WITHIN_MS = 5000;
-/** How long one that was moved may take to start, and any before the log tells of it. */
-const START_MS = 10_000;
+/** The exit reason of a runner that leaves the singleton to another node. */
+const MOVED: Atom = nameAtom('moved');
 
-/** Of singletons of this thread, by the pid of their runner. */
-const holds: Map<string, Hold> = new Map();
+/** How long a runner that was started for a caller waits for that caller's question, and then for the lock. */
+const ON_DEMAND_MS = 5000;
+/** How long a retiring server continues with its mailbox. The remaining calls go to its successor. */
+const BACKLOG_MS = 1000;
+const POLL_MS = 10;
+const STANDBY_RETRY_MS = 100;
 
-const isAsked = (message: unknown, what: Atom): message is RequestMessage =>
-  isRequest(message, GEN_CALL) && message[2] === what;
+const isAsked = (message: unknown, question: Atom): message is RequestMessage =>
+  isRequest(message, GEN_CALL) && message[2] === question;
 const isWhere = (message: unknown): message is RequestMessage => isAsked(message, WHERE);
 const isMove = (message: unknown): message is RequestMessage => isAsked(message, MOVE);
 const isQuestion = (message: unknown): message is RequestMessage => isWhere(message) || isMove(message);
 
-/** How a run ended. */
-interface End {
-  readonly reason: unknown;
-  readonly left: HandedOver | null;
-  /** Nobody had used it for a while. */
-  readonly isAsleep?: true;
-  /** What those hear who ask where it is; default: they look again. */
-  readonly answer?: unknown;
+/** A standby runner is linked to its parent, and exits with the singleton's reason. */
+export async function spawnRunner(self: Self, job: SingletonJob, role: RunnerRole): Promise<Pid> {
+  const link = role === 'standby';
+  const { start } = job;
+  if (typeof start === 'function' || start.thread === undefined)
+    return self.spawn((own) => runSingleton(own, job, role), { link });
+  const portable =
+    'server' in start
+      ? { ...moduleOf(start.server), args: [start.args] }
+      : { module: start.module, exported: start.exported, args: start.args ?? [] };
+  return self.spawn(import.meta.url, 'runSingleton', [{ ...job, start: portable }, role], {
+    thread: start.thread,
+    link,
+  });
 }
 
-/** The hold of the singleton that this process is, or is supervised by. */
-export function holdOf(self: Self): Hold | undefined {
-  return findHold(innerOf(self).scheduler, self.pid, new Set());
+/** Whether a runner has exited only because the singleton must run elsewhere. */
+export function isHandedOn(reason: unknown): boolean {
+  return reason === MOVED || isLockLostReason(reason);
 }
 
 /**
- * Runs a singleton unless somebody else does. It is started for who asks where it is, and he gets to know why not.
- * `isNext`: the present one is about to make room for it.
+ * The function of a runner. Other threads start it by its name.
+ *
+ * @public
  */
-export async function runWhenAsked(self: Self, job: Job, isNext: boolean): Promise<void> {
-  const runner = new Runner(self, job, null);
-  if (!isNext) {
-    const question = await self.receive(isWhere, { timeoutMs: ASKED_WITHIN_MS, otherwise: null });
+export async function runSingleton(self: Self, job: SingletonJob, role: RunnerRole): Promise<void> {
+  markInternal(self);
+  if (role === 'onDemand') {
+    // The caller must learn why a start has failed, so the start waits for its question.
+    const question = await self.receive(isWhere, { timeoutMs: ON_DEMAND_MS, otherwise: null });
     if (question === null) return;
     self.send(self.pid, question);
   }
-  const hold = await runner.takeLock(isNext ? 'wait' : 'ifAvailable', LOCK_WITHIN_MS).catch(() => null);
-  if (hold === null) await answerAll(self, AGAIN);
-  else await runner.run(hold);
+  const reason = await new Runner(self, job, role).run();
+  if (role === 'standby') self.exit(reason);
 }
 
-export class Runner {
+class Runner {
   readonly #self: Self;
-  readonly #job: Job;
-  /** Who stands by, and again when it was moved; null: it was started for a use. */
-  readonly #parent: Pid | null;
-  readonly #tree: Tree;
+  readonly #at: Scheduler;
+  readonly #job: SingletonJob;
+  readonly #role: RunnerRole;
+  readonly #tree: SingletonTree;
 
-  constructor(self: Self, job: Job, parent: Pid | null) {
+  constructor(self: Self, job: SingletonJob, role: RunnerRole) {
     this.#self = self;
+    this.#at = innerOf(self).scheduler;
     this.#job = job;
-    this.#parent = parent;
-    this.#tree = new Tree(self);
-    markInternal(self);
+    this.#role = role;
+    this.#tree = new SingletonTree(self);
   }
 
-  takeLock(manner: Manner, timeoutMs: number): Promise<TicketHold | null> {
+  /** Resolves to the reason why the singleton has ended. */
+  async run(): Promise<unknown> {
     const self = this.#self;
-    const key = lockKeyOf(this.#job.key);
-    const onLost = (_error: unknown, reason: LossReason): void => this.#endNow(reason);
-    const wanted = { key, owner: self.pid, permits: 1, manner, isFenced: false, onLost };
-    const taking = obtain('Paxtor.name', innerOf(self).scheduler, { timeoutMs }, { ...wanted, role: 'singleton' });
-    return manner === 'wait' ? turnAwayUntil(self, taking) : taking;
-  }
-
-  /** Starts it, serves until it has ended, and gives the lock back. Resolves to why it ended. */
-  async run(hold: TicketHold): Promise<unknown> {
-    const self = this.#self;
+    // Listeners run in order, so a runner that is killed ends its processes before its lock is released.
+    onAbort(self.signal, () => this.#tree.endNow(Exit.killed));
+    const hold = await this.#acquire();
+    if (hold === null) return this.#answerAll(AGAIN);
     self.trapExit(true);
-    holds.set(self.pid.key, hold);
-    self.signal.addEventListener('abort', () => {
-      holds.delete(self.pid.key);
-      hold.onHolderEnd();
-    });
-    castTo(self, NAMES_SERVER, { kind: 'runs', key: encodedLockKeyOf('Paxtor.name', this.#job.key), runner: self.pid });
-    const { reason, left, answer = AGAIN } = await this.#live(hold);
-    await keep(self, hold, this.#job.key, left);
-    const isMoved = reason === NODE_STOPS || isTagged(reason, MOVED, 2);
-    const next = isMoved && this.#parent === null ? await this.#aside((own) => startNext(own, this.#job)) : null;
-    hold.onHolderEnd();
-    // the lock is free before anybody knows, so that the next use can start it again
+    const running: RunningSingleton = { key: this.#job.key, runner: self.pid, hold, pid: null };
+    onAbort(self.signal, addRunning(this.#at, running));
+    const started = await startChildProcess(self, this.#job.start);
+    const failure = started.kind === 'error' ? started.reason : IGNORE;
+    const reason = started.kind === 'ok' ? await this.#serve((running.pid = started.pid), hold) : failure;
+    await this.#tree.killOrphans();
+    // The lock is free before any caller hears of the end, so that the next call can start the singleton again.
+    hold.abandon();
     await hold.release();
-    if (next !== null) await this.#aside((own) => askRunner(own, next, WHERE, START_MS));
-    await answerAll(self, answer);
+    this.#answerAll(started.kind === 'ok' ? AGAIN : tuple2(ERROR, failure));
     return reason;
   }
 
-  /** From its start to its end, and again when something came for it while it fell asleep. */
-  async #live(hold: Hold): Promise<End> {
+  async #acquire(): Promise<LockHold | null> {
     const self = this.#self;
-    const { key } = this.#job;
-    const kept = await findKept(hold, this.#job);
-    for (let left = kept; ;) {
-      const started = await this.#start(left?.handed);
-      if (started.kind !== 'ok') {
-        await this.#tree.end();
-        const reason = started.kind === 'error' ? started.reason : IGNORE;
-        return { reason, left, answer: tuple2(ERROR, reason) };
-      }
-      const { pid } = started;
-      this.#tree.onStarted(pid);
-      castTo(self, NAMES_SERVER, { kind: 'started', runner: self.pid, singleton: pid });
-      // casts that stay in the store would come again at each start, also one that ends it
-      if (left !== null && left === kept && !(await forgetKept(hold, key))) left = null;
-      for (const cast of left?.casts ?? []) self.send(pid, castTerm(cast));
-      await this.#tree.watched();
-      const end = await this.#serve(pid);
-      await this.#tree.end();
-      if (end.isAsleep !== true || end.left === null || end.left.casts.length === 0) return end;
-      left = end.left;
-    }
-  }
-
-  /** To all others one that hangs in its start looks as if it ran. */
-  async #start(handed: unknown): Promise<StartResult> {
-    const self = this.#self;
-    const { key, start } = this.#job;
-    const at = innerOf(self).scheduler;
-    const tell = (): void => {
-      if (self.signal.aborted) return;
-      tellTrouble(
-        at,
-        'singleton_error',
-        `${nameFor(at, key)} has been starting for ${START_MS / 1000} s, and answers nobody: see its init`,
-      );
+    const { key: name, classId: data } = this.#job;
+    const onLost = (): void => {
+      this.#tree.endNow(lockLostReason(name));
+      innerOf(self).end(lockLostReason(name));
     };
-    const slow = at.env.setTimer(START_MS, tell, true);
-    try {
-      return await startChildProcess(self, await startAfter(self, start, handed));
-    } finally {
-      slow.cancel();
+    const mode = this.#role === 'onDemand' ? 'ifAvailable' : 'wait';
+    const acquisition = { operation: 'Paxtor.name', kind: 'singleton', name, owner: self, mode, data, onLost } as const;
+    const limits =
+      this.#role === 'standby' ? {} : { timeoutMs: ON_DEMAND_MS + (mode === 'wait' ? this.#shutdownMs : 0) };
+    for (;;) {
+      const hold = await acquire(this.#at, acquisition, limits).catch((error: unknown) => (asStoreError(error), null));
+      while (hold?.isUnconfirmed === true) await hold.lease.nextVerdict();
+      assertAlive(self);
+      if (hold !== null || this.#role !== 'standby') return hold;
+      await sleepInProcess(self, STANDBY_RETRY_MS);
     }
   }
 
-  async #serve(singleton: Pid): Promise<End> {
+  async #serve(pid: Pid, hold: Hold): Promise<unknown> {
     const self = this.#self;
-    const isEnd = isExit(singleton);
-    const isStop = isExit();
-    const resting = await this.#letRest(singleton);
-    for (;;) {
+    const { idleMs, classId } = this.#job;
+    this.#tree.onStarted(pid);
+    if (idleMs !== null && this.#isServer(pid)) askToRetire(self, pid, { idleMs, shutdownMs: this.#shutdownMs });
+    // The signal aborts while the lock is still held only when the node shuts down.
+    const leave = (): void => void (hold.state !== 'released' && innerOf(self).alive && self.send(self.pid, MOVED));
+    if (hold.signal.aborted) leave();
+    else onAbort(hold.signal, leave);
+    for (const [isChildExit, isAnyExit] = [isExit(pid), isExit()]; ;) {
       const message = await self.receive();
-      if (isWhere(message)) replyTo(self, message[1], tuple2(OK, singleton));
-      else if (isEnd(message)) return { reason: message.reason, left: null };
-      else if (isStop(message)) return { reason: message.reason, left: await this.#end(singleton, resting) };
-      else if (resting !== null && isAnswerTo(resting, message)) {
-        const left = readHandedOver(message);
-        const { reason } = await self.receive(isEnd);
-        tellIfKilled(self, this.#job.key, reason);
-        return { reason, left, isAsleep: true };
-      } else if (isMove(message)) {
-        const isPossible = await this.#aside((own) => canMove(own, this.#job, this.#parent !== null));
-        if (!isPossible) replyTo(self, message[1], OK);
-        else {
-          self.send(self.pid, message); // answered when it is done
-          const left = await this.#end(singleton, resting);
-          return { reason: tuple2(MOVED, this.#job.key), left };
-        }
+      if (isWhere(message)) replyTo(self, message[1], tuple(OK, pid, hold.token, classId));
+      else if (isChildExit(message)) return message.reason;
+      else if (isAnyExit(message)) return this.#stop(pid, message.reason);
+      else if (message === MOVED) return this.#stop(pid, MOVED);
+      else if (isMove(message)) {
+        const isMoving = await runProcess(this.#at, (own) => this.#queueSuccessor(own)).catch(() => false);
+        if (!isMoving) replyTo(self, message[1], OK);
+        else return (self.send(self.pid, message), this.#stop(pid, MOVED));
       }
     }
   }
 
-  /** It may have fallen asleep just now: then what it hands over is its answer to `resting`. */
-  async #end(singleton: Pid, resting: Ref | null): Promise<HandedOver | null> {
-    const left = await endHandingOver(this.#self, singleton, this.#job);
-    if (left !== null || resting === null) return left;
-    const isAnswer = (message: unknown): message is Tuple => isAnswerTo(resting, message);
-    const answer = await this.#self.receive(isAnswer, { timeoutMs: 0, otherwise: null });
-    return answer === null ? null : readHandedOver(answer);
+  /** Lets a server finish its running call, and ends any other process as a supervisor would. */
+  async #stop(pid: Pid, reason: unknown): Promise<unknown> {
+    const self = this.#self;
+    const { key, shutdown } = this.#job;
+    let exitReason: unknown;
+    if (shutdown === 'brutalKill' || !this.#isServer(pid)) exitReason = await endChild(self, pid, shutdown);
+    else {
+      const shutdownMs = this.#shutdownMs;
+      const backlogMs = Math.min(BACKLOG_MS, shutdownMs / 2);
+      askToRetire(self, pid, { idleMs: 0, shutdownMs });
+      let exit = await self.receive(isExit(pid), { timeoutMs: backlogMs, otherwise: null });
+      if (exit === null) skipBacklog(self, pid);
+      exit ??= await self.receive(isExit(pid), { timeoutMs: shutdownMs - backlogMs, otherwise: null });
+      const process = exit === null ? this.#at.find(pid) : undefined;
+      if (process !== undefined) exitRetired(process, Exit.killed);
+      exitReason = exit?.reason ?? Exit.killed;
+    }
+    if (exitReason === Exit.killed && shutdown !== 'brutalKill')
+      log(this.#at, { code: 'singleton_killed', name: describeValue(key) });
+    return reason;
   }
 
-  /** One that a use starts again may sleep, if it is a server: others work without being asked. */
-  async #letRest(singleton: Pid): Promise<Ref | null> {
-    const { idleMs, shutdown } = this.#job;
-    if (idleMs === null || this.#parent !== null) return null;
-    return (await kindOf(this.#self, singleton)) === 'server'
-      ? askToHandOver(this.#self, singleton, idleMs, shutdown)
-      : null;
+  /** Resolves to whether a runner on another node waits for the lock. It starts one if there is no standby. */
+  async #queueSuccessor(own: Self): Promise<boolean> {
+    const at = this.#at;
+    const key = singletonKey('Paxtor.move', this.#job.key);
+    const isQueued = async (): Promise<boolean> =>
+      (await liveEntries(at, key)).some(({ pid }) => pid.node !== own.node);
+    if (await isQueued()) return true;
+    const node = this.#role === 'standby' ? null : await chooseOtherNode(own, this.#job);
+    if (node === null || (await startRunnerOn(own, node, this.#job, 'successor')) === null) return false;
+    for (const deadlineMs = at.env.now() + ON_DEMAND_MS; at.env.now() < deadlineMs; await pause(at.env, POLL_MS))
+      if (await isQueued()) return true;
+    return false;
   }
 
-  /** Runs `fn` in a helper process, so that its receives do not touch the runner's mailbox. */
-  #aside<T>(fn: (own: Self) => Promise<T>): Promise<T> {
-    return runProcess(innerOf(this.#self).scheduler, fn);
+  #answerAll(answer: unknown): void {
+    for (const [, from] of innerOf(this.#self).takeAll(isQuestion, null)) replyTo(this.#self, from, answer);
   }
 
-  /** The lock is lost: what runs here has to be gone at once, whatever it does and whether it traps exits. */
-  #endNow(reason: LossReason): void {
-    this.#tree.kill();
-    const at = innerOf(this.#self).scheduler;
-    if (reason !== 'stolen')
-      tellTrouble(at, 'singleton_error', 'singletons of this node have lost their locks, and end without handing over');
-    else
-      tellTrouble(at, 'singleton_error', `${nameFor(at, this.#job.key)} was taken away, and ends without handing over`);
-    innerOf(this.#self).end(tuple2(LOCK_LOST, this.#job.key));
+  #isServer(pid: Pid): boolean {
+    return this.#at.find(pid)?.server?.kind === 'server';
   }
-}
 
-const NAMED_EVERY_MS = 5000;
-const namedAtMs: WeakMap<Scheduler, number> = new WeakMap();
-
-/** Hundreds may have the same trouble: a line for each would leave the log no room for others. */
-function nameFor(at: Scheduler, key: unknown): string {
-  if (at.env.now() - (namedAtMs.get(at) ?? -Infinity) < NAMED_EVERY_MS) return 'at least one more singleton';
-  namedAtMs.set(at, at.env.now());
-  return `the singleton ${describeValue(key)}`;
-}
-
-/** One that was read as the holder may wait again: it lost the lock before it knew. Who asks it has to look again. */
-async function turnAwayUntil<T>(self: Self, taking: Promise<T>): Promise<T> {
-  const isOver = (message: unknown): boolean => message === WAITED;
-  const tell = (): void => innerOf(self).scheduler.send(self.pid, self.pid, WAITED);
-  taking.then(tell, tell);
-  for (;;) {
-    const message = await self.receive((one) => isOver(one) || isQuestion(one));
-    self.send(self.pid, message);
-    if (isOver(await self.receive(isOver, { timeoutMs: GRANTED_WITHIN_MS, otherwise: null }))) return taking;
-    await answerAll(self, AGAIN);
+  get #shutdownMs(): number {
+    const { shutdown } = this.#job;
+    return shutdown === 'infinity' ? Infinity : shutdown === 'brutalKill' ? 0 : shutdown;
   }
-}
-
-/** Who asked where it is, or to move it. */
-async function answerAll(self: Self, answer: unknown): Promise<void> {
-  for (;;) {
-    const question = await self.receive(isQuestion, { timeoutMs: 0, otherwise: null });
-    if (question === null) return;
-    replyTo(self, question[1], answer);
-  }
-}
-
-/** Among what is linked to a process, and to supervisors of this thread among that. */
-function findHold(scheduler: Scheduler, from: Pid, seen: Set<string>): Hold | undefined {
-  for (const { pid, active } of scheduler.find(from)?.links?.values() ?? []) {
-    if (!active || seen.has(pid.key)) continue;
-    seen.add(pid.key);
-    const isSupervisor = scheduler.find(pid)?.server?.kind === 'supervisor';
-    const hold = holds.get(pid.key) ?? (isSupervisor ? findHold(scheduler, pid, seen) : undefined);
-    if (hold !== undefined) return hold;
-  }
-  return undefined;
 }

@@ -71,18 +71,8 @@ export const sinceText = (holders: readonly Holder[], nowAtMs: number): string =
   return first === undefined ? '' : duration(nowAtMs - first.sinceAtMs);
 };
 
-/** It only grows: its end is what differs. */
-export function Token({ token }: { readonly token: string | null }): JSX.Element {
-  return <TokenText text={token ?? ''} />;
-}
-
-function TokenText({ text }: { readonly text: string }): JSX.Element {
-  const shown = text.length > 14 ? `…${text.slice(-12)}` : text;
-  return (
-    <code class="soft" title={text}>
-      {shown}
-    </code>
-  );
+export function Token({ token }: { readonly token: number | null }): JSX.Element {
+  return <code class="soft">{token}</code>;
 }
 
 function Name({ lock, isOpen }: { readonly lock: ObservedLock; readonly isOpen: boolean }): JSX.Element {

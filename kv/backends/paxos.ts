@@ -1,0 +1,153 @@
+/** The `Registers` interface on a Paxos bucket. It must be used on the thread that runs the bucket. */
+import { Exit, type Self } from '../../runtime/index.ts';
+import { innerOf, nobodyOf, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
+import { streamCells } from '../bucket/collect-keys.ts';
+import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';
+import type { LocalRequest } from '../bucket/requests.ts';
+import { noQuorum } from '../errors.ts';
+import { accepted, decodeValue, encodeValue } from '../key.ts';
+import { TIMEOUT_MS_DEFAULT } from '../operations/kv-options.ts';
+import { plain, type Style } from '../operations/results.ts';
+import { refuseUnanswered, runHere } from '../operations/run-request.ts';
+import { TOMBSTONE, versionOf, type Change } from '../paxos/change.ts';
+import type { Cell } from '../paxos/messages.ts';
+import { sleepInProcess } from '../server/processes.ts';
+import { selectsOf } from '../server/selector.ts';
+import { Subscription, type WatchPlan } from '../watch/subscription.ts';
+import {
+  KEEP,
+  type BackendOptions,
+  type ChangeHint,
+  type ChangeResult,
+  type HintListener,
+  type RegisterChange,
+  type RegisterKey,
+  type Registers,
+  type Versioned,
+} from './registers.ts';
+
+const READS_AT_ONCE = 64;
+const RESUBSCRIBE_MS = 100;
+/** How often a subscription checks that its learner still votes. */
+const CHECK_MS = 2000;
+/** So many hints may be in flight before the learner drops further ones and reports a gap. */
+const HINTS_MAX = 10_000;
+
+/** What the proposer's step has made of a change function. */
+type Applied = ChangeResult | { readonly error: unknown };
+
+const asRegister = plain((outcome) => (outcome.kind === 'ok' ? registerOf(outcome.cell) : null));
+const asApplied = plain(({ result }) => result as Applied);
+
+export class PaxosRegisters implements Registers {
+  readonly #at: Scheduler;
+  readonly #bucket: string;
+
+  constructor(at: Scheduler, bucket: string) {
+    this.#at = at;
+    this.#bucket = bucket;
+  }
+
+  read(key: RegisterKey, options: BackendOptions = {}): Promise<Versioned | null> {
+    return this.#run({ kind: 'get', key, timeoutMs: TIMEOUT_MS_DEFAULT, ...options }, asRegister);
+  }
+
+  async change(key: RegisterKey, change: RegisterChange, options: BackendOptions = {}): Promise<ChangeResult> {
+    const request = { kind: 'change', key, change: changeOfCell(change), timeoutMs: TIMEOUT_MS_DEFAULT } as const;
+    const applied = await this.#run({ ...request, ...options }, asApplied);
+    if ('error' in applied) throw applied.error;
+    return applied;
+  }
+
+  /** Members list keys without their values, so each register is read afterwards. */
+  async *list(prefix: RegisterKey): AsyncGenerator<Versioned & { readonly key: RegisterKey }> {
+    for await (const cells of streamCells(this.#at, this.#bucket, { kind: 'prefix', prefix }, {})) {
+      if (cells === null) return refuseUnanswered(this.#at, this.#bucket);
+      const keys = cells.filter(([, cell]) => cell.live).map(([key]) => key);
+      while (keys.length > 0) {
+        const reads = keys.splice(-READS_AT_ONCE).map(async (key) => ({ key, found: await this.read(key) }));
+        for (const { key, found } of await Promise.all(reads)) if (found !== null) yield { key, ...found };
+      }
+    }
+  }
+
+  onChange(prefix: RegisterKey, listener: HintListener): () => void {
+    const at = this.#at;
+    const plan = { bucket: this.#bucket, selector: { kind: 'prefix', prefix }, eventsMax: HINTS_MAX } as const;
+    let isSubscribed = true;
+    const pid = at.spawn((self) => followLearner(self, plan, (hint) => isSubscribed && listener(hint)));
+    return () => {
+      isSubscribed = false;
+      at.exit(nobodyOf(at), pid, Exit.kill);
+    };
+  }
+
+  async #run<T>(request: LocalRequest, style: Style<T>): Promise<T> {
+    const done = await runHere(this.#at, this.#bucket, request, {}, boxed(style));
+    return done === null ? refuseNextTurn(this.#at.env, noQuorum(this.#bucket)) : done.value;
+  }
+}
+
+/** `runHere` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
+function boxed<T>({ answer }: Style<T>): Style<{ readonly value: T }> {
+  return plain((outcome) => ({ value: answer(outcome) }));
+}
+
+function registerOf(cell: Cell | null): Versioned | null {
+  return cell?.live === true ? { value: decodeValue(cell.value), version: versionOf(cell) } : null;
+}
+
+/** The result must not throw, because an error in the proposer's step would end the proposer. */
+function changeOfCell(change: RegisterChange): Change {
+  return (cell, { round: version }) => {
+    try {
+      const current = registerOf(cell);
+      const value = change(current);
+      if (value === KEEP) return { draft: null, result: { current, isWritten: false } };
+      if (value === null) return { draft: TOMBSTONE, result: { current: null, isWritten: true } };
+      const draft = { live: true, value: accepted('change', encodeValue(value)), bind: null };
+      return { draft, result: { current: { value, version }, isWritten: true } };
+    } catch (error) {
+      return { draft: null, result: { error } };
+    }
+  };
+}
+
+/** Turns the feed of a voting member's learner into hints. Each new subscription begins with a gap. */
+async function followLearner(self: Self, plan: WatchPlan, listener: HintListener): Promise<never> {
+  const subscription = new Subscription(innerOf(self).scheduler, self, plan);
+  const selects = selectsOf(plan.selector);
+  for (; ; await sleepInProcess(self, RESUBSCRIBE_MS)) {
+    if (!(await subscription.renew().catch(() => false))) continue;
+    listener(null);
+    for (;;) {
+      const message = await self.receive({ timeoutMs: CHECK_MS, otherwise: null });
+      if (message === null ? (await subscription.ask()) === 'lost' : subscription.feeder?.isEnd(message)) break;
+      const { feeder } = subscription;
+      if (!isLearnedTerm(message) || feeder?.id !== message[1]) continue;
+      const { list, count } = readLearned(message[2], selects);
+      self.send(feeder.to, takenTerm(self.pid, feeder.id, count));
+      for (const fed of list) {
+        if (fed.kind === 'gap') listener(null);
+        else if (fed.cell !== null) listener(new CellHint(fed.key, fed.cell));
+      }
+    }
+  }
+}
+
+/** Most hints concern other nodes, so the value is decoded only when it is needed. */
+class CellHint implements ChangeHint {
+  readonly key: RegisterKey;
+  readonly version: number;
+  readonly #cell: Cell;
+
+  constructor(key: RegisterKey, cell: Cell) {
+    this.key = key;
+    this.version = versionOf(cell);
+    this.#cell = cell;
+  }
+
+  get value(): unknown {
+    return registerOf(this.#cell)?.value ?? null;
+  }
+}

@@ -1,0 +1,188 @@
+/** Leader election. The leader is the holder of a lock, and its entry in the lock's queue carries its value. */
+import { abortWith, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
+import { accepted, decodeValue, encodeValue } from '../key.ts';
+import { refuseNoNode } from '../server/scheduler.ts';
+import { within } from '../server/waiting.ts';
+import { coordinationError } from './error-messages.ts';
+import { acquire } from './locks/acquire.ts';
+import type { Hold, LockHold } from './locks/hold.ts';
+import { assertLockOptions, assertWait, type LockOptions, type WaitForLock } from './locks/options.ts';
+import { clientAt, currentHolder } from './service/client.ts';
+import { lockKey, type QueueEntry } from './service/queue.ts';
+
+export interface Leadership<T = unknown> {
+  /** Its `signal` aborts when the leadership is lost. Its `token` is higher than those of all earlier leaders. */
+  readonly hold: Hold;
+  /** Replaces the value that observers see. It waits for a quorum, and rejects with `lock_lost` after the leadership. */
+  proclaim(value: T): Promise<void>;
+  /** Resolves when the next candidate may lead. It never rejects. */
+  resign(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface LeaderInfo<T = unknown> {
+  readonly value: T;
+  readonly node: string;
+  /** The leader's fencing token. */
+  readonly token: number;
+}
+
+const VALUE_BYTES_LIMIT = 16 * 1024;
+/** An observer that falls further behind misses the oldest events. */
+const BUFFERED_MAX = 32;
+
+/**
+ * Waits until this caller is the leader of the election `name`. Observers see `value`, which may have up to 16 KiB.
+ *
+ * ```ts
+ * const leadership = await leader.campaign('scheduler', { url: 'http://10.0.0.7:8080' });
+ * await schedule({ signal: leadership.hold.signal });
+ * await leadership.resign();
+ * ```
+ *
+ * Candidates lead in FIFO order. The leadership ends with the calling process, or with the lease of this node. Without
+ * a quorum the call waits. Rejects with `timeout`, `aborted`, `invalid_value`, and `stopped` when the node shuts down.
+ */
+async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): Promise<Leadership<T>> {
+  const operation = 'leader.campaign';
+  assertLockOptions(operation, options);
+  const data = encodeLeaderValue(operation, value);
+  const callerSignal = (options.self ?? currentSelf())?.signal;
+  const at = runningScheduler() ?? (await refuseNoNode());
+  let unlisten = (): void => undefined;
+  const isFenced = options.takeover === 'fenced';
+  const acquisition = { operation, kind: 'leader', name, data, isFenced, onLost: () => unlisten() } as const;
+  const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
+  const request = (signal: AbortSignal): Promise<LockHold | null> =>
+    acquire(at, acquisition, { signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) });
+  let hold: LockHold;
+  do {
+    hold = (await withAnyOf([options.signal, callerSignal], request)) as LockHold;
+    while (hold.isUnconfirmed) await hold.lease.nextVerdict();
+  } while (hold.state === 'lost');
+  unlisten = onAbort(callerSignal, () => hold.abandon());
+  if (callerSignal?.aborted === true) hold.abandon();
+  return leadershipOf(hold, unlisten);
+}
+
+function leadershipOf<T>(hold: LockHold, onResign: () => void): Leadership<T> {
+  let previous: Promise<unknown> = Promise.resolve();
+  const proclaim = async (value: T): Promise<void> => {
+    const data = encodeLeaderValue('proclaim', value);
+    const written = previous.then(() => hold.setData(data));
+    previous = written.catch(() => undefined);
+    return written;
+  };
+  const resign = (): Promise<void> => (onResign(), hold.release());
+  return { hold, proclaim, resign, [Symbol.asyncDispose]: resign };
+}
+
+/**
+ * The current leader of an election, or null if there is none. The read is linearizable. A leader whose node has failed
+ * counts until its lease has expired. Rejects with `no_quorum`, `timeout`, `aborted` and `invalid_value`.
+ *
+ * ```ts
+ * const current = await leader.current<{ url: string }>('scheduler');
+ * console.log(current?.value.url ?? 'no leader');
+ * ```
+ */
+async function current<T = unknown>(
+  name: unknown,
+  options: Pick<WaitForLock, 'signal' | 'timeoutMs'> = {},
+): Promise<LeaderInfo<T> | null> {
+  const operation = 'leader.current';
+  assertWait(operation, options, ['signal', 'timeoutMs']);
+  const key = lockKey(operation, 'leader', name);
+  const at = runningScheduler() ?? (await refuseNoNode());
+  const { signal, timeoutMs = Infinity } = options;
+  const read = await within(
+    currentHolder(at, key).then((holder) => ({ holder })),
+    at.env,
+    timeoutMs,
+    signal,
+  );
+  if (read === null) throw coordinationError('lock_service_timeout', 'not-applied', { timeoutMs });
+  return infoOf<T>(read.holder);
+}
+
+/**
+ * Yields the current leader, and then each new leader or value. It yields null while there is no leader.
+ *
+ * ```ts
+ * for await (const current of leader.observe<{ url: string }>('scheduler', { signal }))
+ *   console.log(current === null ? 'no leader' : `${current.node} leads at ${current.value.url}`);
+ * ```
+ *
+ * Events come in order, but a state that lasts only briefly may be skipped. Without a quorum it waits. It ends with
+ * `break`, `signal`, the calling process or the node.
+ */
+function observe<T = unknown>(
+  name: unknown,
+  options: Pick<WaitForLock, 'signal'> = {},
+): AsyncIterableIterator<LeaderInfo<T> | null, undefined> {
+  const ended = new AbortController();
+  const events = observeHolders<T>(name, options, [ended.signal, currentSelf()?.signal]);
+  return {
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+    next: () => events.next(),
+    // A generator would finish its pending `next` before it returns.
+    return: () => (ended.abort(), events.return(undefined)),
+  };
+}
+
+async function* observeHolders<T>(
+  name: unknown,
+  options: Pick<WaitForLock, 'signal'>,
+  ends: readonly (AbortSignal | undefined)[],
+): AsyncGenerator<LeaderInfo<T> | null, undefined> {
+  assertWait('leader.observe', options, ['signal']);
+  const key = lockKey('leader.observe', 'leader', name);
+  const client = clientAt(runningScheduler() ?? (await refuseNoNode()));
+  const buffered: (QueueEntry | null)[] = [];
+  const over = new AbortController();
+  let wake = (): void => undefined;
+  const unsubscribe = client.subscribe({ kind: 'watchHolder', key }, (event) => {
+    if (event.kind === 'closed') over.abort();
+    if (event.kind === 'holder' && buffered.push(event.holder) > BUFFERED_MAX) buffered.shift();
+    wake();
+  });
+  onAbort(over.signal, () => (unsubscribe(), wake()));
+  const unlistens = [options.signal, ...ends].map((signal) => abortWith(signal, over));
+  try {
+    while (!over.signal.aborted) {
+      const holder = buffered.shift();
+      if (holder === undefined) await new Promise<void>((resolve) => (wake = resolve));
+      else yield infoOf<T>(holder);
+    }
+    return undefined;
+  } finally {
+    over.abort();
+    for (const unlisten of unlistens) unlisten();
+  }
+}
+
+function infoOf<T>(holder: QueueEntry | null): LeaderInfo<T> | null {
+  if (holder === null) return null;
+  const value = decodeValue(Buffer.from(holder.data as Uint8Array).toString('latin1')) as T;
+  return { value, node: holder.pid.node, token: holder.token as number };
+}
+
+/** The queue holds the value as bytes, so other candidates copy it without decoding it. @throws `invalid_value` */
+function encodeLeaderValue(operation: string, value: unknown): Uint8Array {
+  const encoded = accepted(operation, encodeValue(value));
+  if (encoded.length <= VALUE_BYTES_LIMIT) return new Uint8Array(Buffer.from(encoded, 'latin1'));
+  throw coordinationError('leader_value_too_large', 'not-applied', {
+    operation,
+    bytes: encoded.length,
+    limit: VALUE_BYTES_LIMIT,
+    path: 'value',
+  });
+}
+
+export const leader: {
+  readonly campaign: typeof campaign;
+  readonly current: typeof current;
+  readonly observe: typeof observe;
+} = { campaign, current, observe };

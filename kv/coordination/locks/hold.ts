@@ -1,0 +1,166 @@
+/** A granted lock, as its holder sees it. */
+import type { Env } from '../../../runtime/index.ts';
+import { describeValue } from '../../../runtime/internal.ts';
+import type { OutcomeOfFailure, StoreError } from '../../errors.ts';
+import { fenceKey, type FenceOptions } from '../../keys/fence.ts';
+import type { HeldLock, HoldState } from '../../operations/holding.ts';
+import { asListener } from '../../server/as-listener.ts';
+import { coordinationError } from '../error-messages.ts';
+import type { Channel, ClientEvent } from '../service/client.ts';
+import { fromSentError, type LossReason } from '../service/messages.ts';
+import type { ThreadLease } from '../service/thread-lease.ts';
+
+export interface Hold extends HeldLock {
+  /**
+   * For at least this many milliseconds no other caller can get the lock, whatever the network does. That excludes
+   * `steal`, `takeover: 'fenced'`, and the end of the holder's process or node.
+   */
+  remainingMs(): number;
+  /**
+   * Shuts earlier holders out of a key of the store: from now on, the key refuses their writes with `{ holding }`. Call
+   * it before you read a value that you are going to change.
+   *
+   * ```ts
+   * await withLock('stock', async (lock) => {
+   *   await lock.fence('apples');
+   *   const apples = await kv.get<number>('apples');
+   *   await kv.set('apples', await recount(apples), { holding: lock });
+   * });
+   * ```
+   *
+   * A key that does not exist remembers the token for 24 hours. Rejects with `fenced` if a later holder has used the
+   * key, with `lock_lost` if this hold has ended, and otherwise as `kv.set` does.
+   */
+  fence(key: unknown, options?: FenceOptions): Promise<void>;
+  /** Resolves when the next caller may have the lock. It never rejects: without a quorum it waits for the lease to end. */
+  release(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface Grant {
+  /** The name of the lock, as the caller gave it. */
+  readonly name: unknown;
+  readonly token: number;
+  readonly isExclusive: boolean;
+  readonly onLost: (error: StoreError, reason: LossReason) => void;
+}
+
+export class LockHold implements Hold {
+  readonly key: unknown;
+  readonly token: number;
+  readonly isExclusive: boolean;
+  readonly lease: ThreadLease;
+  readonly #env: Env;
+  readonly #channel: Channel;
+  readonly #onLost: Grant['onLost'];
+  #state: 'held' | 'lost' | 'released' = 'held';
+  /** The controller and the reason are created on demand, because most holds end before they are needed. */
+  #controller: AbortController | null = null;
+  #abortReason: (() => StoreError) | null = null;
+  #released: Promise<void> | null = null;
+  #onReleased: (() => void) | null = null;
+  #onDataSet: ((error: StoreError | null) => void) | null = null;
+
+  constructor({ name, token, isExclusive, onLost }: Grant, channel: Channel, lease: ThreadLease, env: Env) {
+    this.key = name;
+    this.token = token;
+    this.isExclusive = isExclusive;
+    this.lease = lease;
+    this.#env = env;
+    this.#channel = channel;
+    this.#onLost = onLost;
+    lease.add(this);
+  }
+
+  get state(): HoldState {
+    return this.#state === 'held' && this.lease.isDoubtful() ? 'doubtful' : this.#state;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === null) {
+      this.#controller = new AbortController();
+      if (this.#abortReason !== null) this.#controller.abort(this.#abortReason());
+    }
+    return this.#controller.signal;
+  }
+
+  /** The deadline has passed while this thread was blocked, and it does not know yet whether the lease was renewed. */
+  get isUnconfirmed(): boolean {
+    return this.#state === 'held' && this.lease.remainingMs() === 0;
+  }
+
+  remainingMs(): number {
+    return this.#state === 'held' ? this.lease.remainingMs() : 0;
+  }
+
+  fence(key: unknown, options: FenceOptions = {}): Promise<void> {
+    return fenceKey(this, key, options);
+  }
+
+  release(): Promise<void> {
+    if (this.#state !== 'held') return this.#released ?? Promise.resolve();
+    this.#state = 'released';
+    this.#released = new Promise((resolve) => (this.#onReleased = resolve));
+    this.#channel.send({ kind: 'close' });
+    return this.#released;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
+  /** Releases the lock and aborts the signal, so that timers and requests of the former holder stop. */
+  abandon(): void {
+    if (this.#state !== 'held') return;
+    void this.release();
+    this.#abort(() => this.#errorOf('holder_exited'));
+  }
+
+  /** Replaces the data of the queue entry. Only one call may be in flight. It waits for a quorum. */
+  setData(data: unknown): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.#state !== 'held') throw this.#errorOf('hold_released', 'not-applied');
+      this.#onDataSet = (error) => (error === null ? resolve() : reject(error));
+      this.#channel.send({ kind: 'setData', data });
+    });
+  }
+
+  /** `error` is given if another lock of the same function was lost. */
+  lose(reason: LossReason, error?: StoreError): void {
+    const wasHeld = this.#state === 'held';
+    if (wasHeld) this.#state = 'lost';
+    this.#close();
+    if (!wasHeld) return;
+    // The server may still count the lock as held. It must not pass it on before the work under it has stopped.
+    const delayMs = reason === 'holder_exited' ? 0 : this.lease.times.stopMs;
+    this.#env.setTimer(delayMs, () => this.#channel.send({ kind: 'close' }), true);
+    const loss = error ?? this.#errorOf(reason);
+    this.#abort(() => loss);
+    asListener(() => this.#onLost(loss, reason));
+  }
+
+  onEvent(event: ClientEvent): void {
+    if (event.kind === 'dataSet') this.#onDataSet?.(event.error && fromSentError(event.error));
+    else if (event.kind === 'stopping') this.#abort(() => this.#errorOf('hold_stopping'));
+    else this.lose(event.kind === 'lost' ? event.reason : 'lock_stopped');
+  }
+
+  #close(): void {
+    this.#channel.forget();
+    this.lease.delete(this);
+    this.#onReleased?.();
+    this.#onDataSet?.(this.#errorOf('hold_released'));
+  }
+
+  #errorOf(
+    condition: LossReason | 'hold_released' | 'hold_stopping',
+    outcome: OutcomeOfFailure = 'unknown',
+  ): StoreError {
+    return coordinationError(condition, outcome, { name: describeValue(this.key) });
+  }
+
+  #abort(reason: () => StoreError): void {
+    const [controller, first] = [this.#controller, (this.#abortReason ??= reason)];
+    if (controller !== null) asListener(() => controller.abort(first()));
+  }
+}

@@ -1,0 +1,93 @@
+/** Lists the holders and waiters of locks, and takes a lock away for an operator. */
+import type { Pid } from '../../../runtime/index.ts';
+import { runningScheduler } from '../../../runtime/internal.ts';
+import { nameInKey } from '../../backends/registers.ts';
+import { accepted } from '../../key.ts';
+import { presentScheduler, refuseNoNode } from '../../server/scheduler.ts';
+import { createPrefix, selectsOf } from '../../server/selector.ts';
+import { pause, within } from '../../server/waiting.ts';
+import { coordinationError } from '../error-messages.ts';
+import { callService } from '../service/client.ts';
+import type { LiveEntry } from '../service/messages.ts';
+import { lockPrefix, SHARED, type LockKind } from '../service/queue.ts';
+import { assertWait, type WaitForLock } from './options.ts';
+import { runWithLocks } from './with-lock.ts';
+
+export interface LockQueryOptions extends Pick<WaitForLock, 'signal' | 'timeoutMs'> {
+  /** Only keys that begin with this string, or with these elements of an array or tuple. */
+  readonly prefix?: unknown;
+}
+
+/** A holder or a waiter. */
+export interface LockRequestStatus {
+  readonly node: string;
+  /** The process that holds the lock. For `withLock` it is an internal process of the caller's thread. */
+  readonly pid: Pid;
+  /** The fencing token; null while it waits. */
+  readonly token: number | null;
+  /** The system time since which it has held the lock or waited, in milliseconds. */
+  readonly sinceMs: number;
+  /** 1 for an exclusive lock, and null for a shared one. */
+  readonly permits: number | null;
+  /** The lease duration of its node. */
+  readonly leaseMs: number;
+}
+
+export interface LockStatus {
+  readonly key: unknown;
+  readonly holders: readonly LockRequestStatus[];
+  /** In the order in which they will be granted. */
+  readonly waiters: readonly LockRequestStatus[];
+}
+
+/**
+ * The locks that are held anywhere in the cluster. The result includes the caller's earlier requests and releases.
+ *
+ * ```ts
+ * for (const { key, holders, waiters } of await Paxtor.query({ prefix: 'jobs/' }))
+ *   console.log(key, holders[0]?.node, waiters.length);
+ * ```
+ *
+ * Each lock is read at its own time. The holders on a failed node are listed until its lease has expired. Rejects with
+ * `no_quorum`, `timeout`, `aborted`, `no_bucket` and `invalid_value`.
+ */
+export function queryLocks(options: LockQueryOptions = {}): Promise<LockStatus[]> {
+  return listLocks('lock', options);
+}
+
+/** The same for the locks behind leaders and singletons. */
+export async function listLocks(kind: LockKind, options: LockQueryOptions = {}): Promise<LockStatus[]> {
+  const operation = 'Paxtor.query';
+  assertWait(operation, options, ['prefix', 'signal', 'timeoutMs']);
+  const { prefix, signal, timeoutMs = Infinity } = options;
+  const selects = prefix === undefined ? null : selectsOf(accepted(operation, createPrefix(prefix, 'options.prefix')));
+  const at = runningScheduler() ?? (await refuseNoNode());
+  const keyPrefix = lockPrefix(kind);
+  const queues = await within(
+    callService(at, { kind: 'queues', prefix: keyPrefix }, Infinity),
+    at.env,
+    timeoutMs,
+    signal,
+  );
+  if (queues === null) throw coordinationError('lock_service_timeout', 'not-applied', { timeoutMs });
+  return queues
+    .filter(({ key, entries }) => entries.length > 0 && selects?.(key.slice(keyPrefix.length)) !== false)
+    .map(({ key, entries }) => ({
+      key: nameInKey(key),
+      holders: entries.filter(({ token }) => token !== null).map(statusOf),
+      waiters: entries.filter(({ token }) => token === null).map(statusOf),
+    }));
+}
+
+function statusOf({ pid, token, sinceMs, permits, leaseMs }: LiveEntry): LockRequestStatus {
+  return { node: pid.node, pid, token, sinceMs, permits: permits === SHARED ? null : permits, leaseMs };
+}
+
+/** Steals a lock and keeps it for `keepMs`, so that a holder that is partitioned has stopped before the next begins. */
+export async function takeAway(kind: LockKind, name: unknown, keepMs: number, onTaken: () => void): Promise<void> {
+  const { env } = presentScheduler();
+  await runWithLocks('release', kind, [name], { steal: true }, (holds) => {
+    onTaken();
+    return pause(env, keepMs, holds?.[0]?.signal);
+  });
+}

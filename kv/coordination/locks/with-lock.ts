@@ -1,0 +1,200 @@
+/** `withLock` and `withLocks`: run a function while one or several locks are held. */
+import {
+  abortWith,
+  currentSelf,
+  describeValue,
+  messageOf,
+  onAbort,
+  runningScheduler,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
+import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
+import { StoreError } from '../../errors.ts';
+import { KeyMap } from '../../key-map.ts';
+import { accepted, invalid } from '../../key.ts';
+import { refuseNoNode } from '../../server/scheduler.ts';
+import { within } from '../../server/waiting.ts';
+import { log } from '../log-messages.ts';
+import type { LossReason } from '../service/messages.ts';
+import { lockKey, type LockKind } from '../service/queue.ts';
+import { acquire, type Acquisition } from './acquire.ts';
+import { noteFunctionHold, warnIfStuck } from './function-holds.ts';
+import type { Hold, LockHold } from './hold.ts';
+import { readWithLockOptions, type WithLockOptions } from './options.ts';
+
+/** `H` includes null if the lock was requested with `ifAvailable`. */
+export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
+
+/**
+ * Runs `fn` while holding the cluster-wide lock on `key`, and resolves to its result. Requests are granted in FIFO
+ * order. The lock is not reentrant: a nested call for the same key waits forever.
+ *
+ * ```ts
+ * await withLock('invoices', async ({ signal }) => sendInvoices({ signal }));
+ * ```
+ *
+ * If the lock is lost, `signal` aborts and the call rejects with `lock_lost` when `fn` has ended, or after `leaseMs` at
+ * the latest. An error that `fn` throws meanwhile is the `cause`. The lock is also lost if the calling process is killed.
+ *
+ * With `timeout`, `aborted` and `stopped`, `fn` has not run. Without a quorum the call waits, but with `ifAvailable` or
+ * `steal` it rejects with `no_quorum`.
+ */
+export function withLock<T>(key: unknown, fn: LockedFunction<T, Hold>): Promise<T>;
+export function withLock<T>(
+  key: unknown,
+  options: WithLockOptions & { readonly ifAvailable: true },
+  fn: LockedFunction<T, Hold | null>,
+): Promise<T>;
+export function withLock<T>(key: unknown, options: WithLockOptions, fn: LockedFunction<T, Hold>): Promise<T>;
+export async function withLock<T>(key: unknown, second: unknown, third?: unknown): Promise<T> {
+  const [options, fn] = readArguments<T>('withLock', second, third);
+  return runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
+}
+
+/**
+ * Runs `fn` while holding the locks on all keys. Every caller acquires them in the same order, so they cannot deadlock.
+ *
+ * ```ts
+ * await withLocks(['account 7', 'account 12'], async ([from, to]) => transfer(from, to));
+ * ```
+ *
+ * `timeoutMs` applies to all locks together, and with `ifAvailable`, `fn` gets null unless all are free. If one lock is
+ * lost, all are. Rejects as `withLock` does.
+ */
+export function withLocks<T>(keys: readonly unknown[], fn: LockedFunction<T, readonly Hold[]>): Promise<T>;
+export function withLocks<T>(
+  keys: readonly unknown[],
+  options: WithLockOptions & { readonly ifAvailable: true },
+  fn: LockedFunction<T, readonly Hold[] | null>,
+): Promise<T>;
+export function withLocks<T>(
+  keys: readonly unknown[],
+  options: WithLockOptions,
+  fn: LockedFunction<T, readonly Hold[]>,
+): Promise<T>;
+export async function withLocks<T>(keys: readonly unknown[], second: unknown, third?: unknown): Promise<T> {
+  if (!Array.isArray(keys)) accepted('withLocks', invalid('keys', 'the first argument must be an array of keys'));
+  const [options, fn] = readArguments<T>('withLocks', second, third);
+  return runWithLocks('withLocks', 'lock', keys, options, fn);
+}
+
+function readArguments<T>(
+  operation: string,
+  second: unknown,
+  third: unknown,
+): [WithLockOptions, LockedFunction<T, unknown>] {
+  const [options, fn] = typeof second === 'function' && third === undefined ? [{}, second] : [second, third];
+  if (typeof fn !== 'function') accepted(operation, invalid('fn', 'the last argument must be the function to run'));
+  return [options as WithLockOptions, fn as LockedFunction<T, unknown>];
+}
+
+/** `fn` gets the holds in the order of the names, or null if `ifAvailable` is set and a lock is not free. */
+export async function runWithLocks<T>(
+  operation: string,
+  kind: LockKind,
+  names: readonly unknown[],
+  options: WithLockOptions,
+  fn: LockedFunction<T, readonly Hold[] | null>,
+): Promise<T> {
+  const keys = names.map((name) => lockKey(operation, kind, name));
+  const request = { operation, kind, ...readWithLockOptions(operation, options) };
+  const at = runningScheduler() ?? (await refuseNoNode());
+  const scope = new LockScope(at, options.signal);
+  try {
+    const holds = await scope.acquireAll(request, keys, options.timeoutMs);
+    if (holds !== null) return await scope.run(() => fn(holds));
+  } finally {
+    await scope.release();
+  }
+  return fn(null);
+}
+
+/** The locks of one call. */
+class LockScope {
+  readonly #at: Scheduler;
+  readonly #holds = new KeyMap<LockHold>();
+  readonly #cleanups: (() => void)[];
+  /** Ends the wait for further locks. */
+  readonly #waiting = new AbortController();
+  #loss: StoreError | null = null;
+  #onLoss: (() => void) | null = null;
+
+  constructor(at: Scheduler, signal: AbortSignal | undefined) {
+    this.#at = at;
+    const caller = currentSelf();
+    const process = caller && at.find(caller.pid);
+    // A process that returns may leave work running. If it is killed, that work may never get its replies.
+    const onExit = (): void => at.env.defer(() => process?.isCutShort === true && this.#onCallerKilled());
+    this.#cleanups = [abortWith(signal, this.#waiting), onAbort(process && caller.signal, onExit)];
+  }
+
+  async acquireAll(
+    request: Omit<Acquisition, 'name' | 'onLost'>,
+    keys: readonly RegisterKey[],
+    timeoutMs = Infinity,
+  ): Promise<LockHold[] | null> {
+    const at = this.#at;
+    const deadlineMs = at.env.now() + timeoutMs;
+    for (const key of [...new Set(keys)].sort()) {
+      const limits = { signal: this.#waiting.signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
+      const granted = acquire(at, { ...request, name: nameInKey(key), onLost: this.#lose }, limits);
+      warnIfStuck(at, key, granted);
+      const hold = await granted.catch((error: unknown) => Promise.reject(this.#loss ?? (error as Error)));
+      if (hold === null) return null;
+      this.#holds.set(key, hold);
+      this.#cleanups.push(noteFunctionHold(at, key));
+    }
+    return keys.map((key) => this.#holds.get(key) as LockHold);
+  }
+
+  async run<T>(fn: () => T | PromiseLike<T>): Promise<T> {
+    // Other code may have blocked this thread since the grant. No await may separate the last check from the call.
+    for (let verdict; (verdict = this.#pendingVerdict()) !== null;) await verdict;
+    if (this.#loss !== null) throw this.#loss;
+    const work = (async () => fn())().then(
+      (value) => ({ value }),
+      (error: unknown) => ({ error }),
+    );
+    let outcome = await Promise.race([work, new Promise<null>((resolve) => (this.#onLoss = () => resolve(null)))]);
+    for (let verdict; (verdict = this.#pendingVerdict()) !== null;) await verdict;
+    const loss = this.#loss as StoreError | null;
+    if (loss === null && outcome !== null)
+      return 'value' in outcome ? outcome.value : Promise.reject(outcome.error as Error);
+    const [hold] = [...this.#holds.values()] as [LockHold];
+    outcome ??= await within(work, this.#at.env, hold.lease.times.leaseMs);
+    if (outcome === null) void work.then((late) => 'error' in late && this.#logLateFailure(hold, late.error));
+    throw outcome !== null && 'error' in outcome ? withCause(loss as StoreError, outcome.error) : loss;
+  }
+
+  async release(): Promise<void> {
+    for (const cleanup of this.#cleanups) cleanup();
+    await Promise.all(Array.from(this.#holds.values(), (hold) => hold.release()));
+  }
+
+  #pendingVerdict(): Promise<void> | null {
+    for (const hold of this.#holds.values()) if (hold.isUnconfirmed) return hold.lease.nextVerdict();
+    return null;
+  }
+
+  readonly #lose = (error: StoreError, reason: LossReason): void => {
+    this.#loss ??= error;
+    for (const hold of this.#holds.values()) if (hold.state !== 'lost') hold.lose(reason, error);
+    this.#waiting.abort(error);
+    this.#onLoss?.();
+  };
+
+  #onCallerKilled(): void {
+    for (const hold of this.#holds.values()) hold.lose('holder_exited');
+    this.#waiting.abort();
+  }
+
+  #logLateFailure({ key }: Hold, error: unknown): void {
+    log(this.#at, { code: 'lock_function_failed', name: describeValue(key), detail: messageOf(error) });
+  }
+}
+
+function withCause(loss: StoreError, cause: unknown): StoreError {
+  return cause === loss
+    ? loss
+    : new StoreError(loss.code, loss.outcome, loss.message, { details: loss.details, cause });
+}

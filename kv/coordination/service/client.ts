@@ -1,0 +1,175 @@
+/** The connection of one thread to the lock server of its node. It reconnects when the server restarts. */
+import { hasCode, isDown, isTuple, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, onAbort, refuseNextTurn, runProcess, type Scheduler } from '../../../runtime/internal.ts';
+import { CallError } from '../../../supervisors/index.ts';
+import { callServer } from '../../../supervisors/server/call.ts';
+import type { RegisterKey } from '../../backends/registers.ts';
+import { noQuorum } from '../../errors.ts';
+import { standInName } from '../../server/bucket-names.ts';
+import { castTerm } from '../../server/cast.ts';
+import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { isText, object } from '../../server/shape.ts';
+import { coordinationError } from '../error-messages.ts';
+import {
+  fromSentError,
+  LOCK_BUCKET,
+  LOCK_SERVER,
+  type ChannelCommand,
+  type ChannelEvent,
+  type LeaseEvent,
+  type LiveEntry,
+  type OpenChannel,
+  type ServiceCall,
+  type ServiceReplies,
+  type ServiceReply,
+} from './messages.ts';
+import { ThreadLease } from './thread-lease.ts';
+
+/** After `disconnected` the channel is opened again on the next server. After `closed` there is no next server. */
+export type ClientEvent = ChannelEvent | { readonly kind: 'disconnected' } | { readonly kind: 'closed' };
+
+export interface Channel {
+  send(command: Exclude<ChannelCommand, OpenChannel>): void;
+  /** Stops the events. It does not tell the server. */
+  forget(): void;
+}
+
+interface Opened {
+  readonly request: OpenChannel;
+  readonly listener: (event: ClientEvent) => void;
+}
+
+const RECONNECT_MS = 20;
+/** The server enforces the timeouts of operations. This is added for the case that its thread is blocked. */
+const CALL_GRACE_MS = 1000;
+
+const clients: WeakMap<Scheduler, ServiceClient> = new WeakMap();
+
+/** Whether the node has a lock server, or will have one again when its system thread has restarted. */
+export function isServiceExpected(at: Scheduler): boolean {
+  return (at.whereis(LOCK_SERVER) ?? at.whereis(standInName(LOCK_BUCKET))) !== undefined;
+}
+
+/** @throws `no_bucket` */
+export function clientAt(at: Scheduler): ServiceClient {
+  let client = clients.get(at);
+  if (client !== undefined) return client;
+  if (!isServiceExpected(at)) throw coordinationError('no_lock_service', 'not-applied', {});
+  clients.set(at, (client = new ServiceClient(at)));
+  return client;
+}
+
+export class ServiceClient {
+  readonly lease: ThreadLease;
+  readonly #at: Scheduler;
+  readonly #pid: Pid;
+  readonly #channels = new Map<number, Opened>();
+  #server: Pid | undefined;
+  #lastId = 0;
+
+  constructor(at: Scheduler) {
+    this.lease = new ThreadLease(at.env);
+    this.#at = at;
+    this.#server = at.whereis(LOCK_SERVER);
+    this.#pid = at.spawn((self) => this.#run(self));
+  }
+
+  open(request: OpenChannel, listener: Opened['listener']): Channel {
+    const id = ++this.#lastId;
+    this.#channels.set(id, { request, listener });
+    this.#send(id, request);
+    return {
+      send: (command) =>
+        this.#server === undefined && command.kind === 'close' ? this.#drop(id) : this.#send(id, command),
+      forget: () => void this.#channels.delete(id),
+    };
+  }
+
+  /** Opens a channel, and returns the function that closes it. */
+  subscribe(request: OpenChannel, listener: Opened['listener']): () => void {
+    const channel = this.open(request, listener);
+    return () => {
+      channel.forget();
+      channel.send({ kind: 'close' });
+    };
+  }
+
+  #send(id: number, command: ChannelCommand): void {
+    if (this.#server !== undefined)
+      this.#at.send(this.#pid, this.#server, castTerm({ ...command, client: this.#pid, id }));
+  }
+
+  #drop(id: number): void {
+    this.#channels.get(id)?.listener({ kind: 'released' });
+  }
+
+  async #run(self: Self): Promise<void> {
+    markInternal(self);
+    innerOf(self).duty = 'servant';
+    onAbort(self.signal, () => {
+      clients.delete(this.#at);
+      this.#disconnect('closed');
+    });
+    do {
+      if (this.#server !== undefined) await this.#receiveUntilDown(self, this.#server);
+      await sleepInProcess(self, RECONNECT_MS);
+      this.#server = this.#at.whereis(LOCK_SERVER);
+      for (const [id, { request }] of this.#channels) this.#send(id, request);
+    } while (isServiceExpected(this.#at));
+  }
+
+  async #receiveUntilDown(self: Self, server: Pid): Promise<void> {
+    const isServerDown = isDown(self.monitor(server));
+    for (let message; !isServerDown((message = await self.receive()));) {
+      if (!isTuple(message) || typeof message[0] !== 'number' || !hasKind(message[1])) continue;
+      if (message[0] === 0) this.lease.onEvent(message[1] as LeaseEvent);
+      else this.#channels.get(message[0])?.listener(message[1] as ChannelEvent);
+    }
+    this.#disconnect('disconnected');
+  }
+
+  #disconnect(kind: 'disconnected' | 'closed'): void {
+    this.#server = undefined;
+    for (const { listener } of [...this.#channels.values()]) listener({ kind });
+  }
+}
+
+const hasKind = object({ kind: isText });
+
+/** Calls the lock server from a helper process, because the calling process may be waiting for another reply. */
+export async function callService<C extends ServiceCall>(
+  at: Scheduler,
+  call: C,
+  timeoutMs: number,
+): Promise<ServiceReplies[C['kind']]> {
+  const outcome = call.kind === 'swap' ? 'unknown' : 'not-applied';
+  const server = at.whereis(LOCK_SERVER);
+  if (server === undefined) {
+    const error = isServiceExpected(at)
+      ? noQuorum(LOCK_BUCKET)
+      : coordinationError('no_lock_service', 'not-applied', {});
+    return refuseNextTurn(at.env, error);
+  }
+  const ask = (self: Self): Promise<unknown> => callServer(self, server, call, timeoutMs + CALL_GRACE_MS);
+  const reply = (await runProcess(at, ask).catch((error: unknown) => {
+    if (hasCode(error, 'timeout')) throw coordinationError('lock_service_timeout', outcome, { timeoutMs });
+    throw error instanceof CallError || hasCode(error, 'exited')
+      ? coordinationError('lock_service_ended', outcome, {})
+      : error;
+  })) as ServiceReply;
+  if ('error' in reply) throw fromSentError(reply.error);
+  return reply.value as ServiceReplies[C['kind']];
+}
+
+/** The default timeout of one operation on a register. */
+export const OPERATION_MS = 10_000;
+
+/** A linearizable read of the holders and waiters of a lock, in their order. Rejects with `no_quorum` or `timeout`. */
+export async function liveEntries(at: Scheduler, key: RegisterKey): Promise<readonly LiveEntry[]> {
+  return (await callService(at, { kind: 'queue', key }, OPERATION_MS)).entries;
+}
+
+/** The first holder of a lock, or null. Rejects as `liveEntries` does. */
+export async function currentHolder(at: Scheduler, key: RegisterKey): Promise<LiveEntry | null> {
+  return (await liveEntries(at, key)).find(({ token }) => token !== null) ?? null;
+}

@@ -1,0 +1,135 @@
+/** The messages between the threads of a node and its lock server. Nodes talk to each other only through registers. */
+import { isPid, type Atom, type Pid } from '../../../runtime/index.ts';
+import { nameAtom } from '../../../runtime/internal.ts';
+import type { BackendOptions, ChangeHint, ChangeResult, RegisterKey, Versioned } from '../../backends/registers.ts';
+import { StoreError } from '../../errors.ts';
+import { isCount, isFlag, isText, isWait, object, optional, orNull, union, type Shape } from '../../server/shape.ts';
+import type { AcquireMode, LockKind, QueueEntry } from './queue.ts';
+
+/** The bucket of leases, locks, singletons and schedules. */
+export const LOCK_BUCKET = 'Paxtor';
+export const LOCK_SERVER: Atom = nameAtom('Paxtor.Locks');
+
+export interface LockRequest {
+  readonly key: RegisterKey;
+  readonly lockKind: LockKind;
+  /** The process that holds the lock, or null if a function does. */
+  readonly owner: Pid | null;
+  readonly permits: number;
+  readonly mode: AcquireMode;
+  readonly isFenced: boolean;
+  readonly data: unknown;
+}
+
+/** Each of these opens a channel, on which the server sends events until the channel is closed. */
+export type OpenChannel =
+  | ({ readonly kind: 'acquire' } & LockRequest)
+  | { readonly kind: 'watchHolder'; readonly key: RegisterKey }
+  | { readonly kind: 'subscribe'; readonly prefix: RegisterKey };
+
+export type ChannelCommand =
+  OpenChannel | { readonly kind: 'setData'; readonly data: unknown } | { readonly kind: 'close' };
+
+export type ServiceCast = ChannelCommand & { readonly client: Pid; readonly id: number };
+
+/** Why a hold ended. Each is a condition in error-messages.ts. */
+export type LossReason = 'lease_lost' | 'lock_stolen' | 'lock_stopped' | 'holder_exited';
+
+/** `unavailable`, `failed`, `lost` and `released` close the channel. */
+export type LockEvent =
+  | { readonly kind: 'granted'; readonly token: number }
+  | { readonly kind: 'unavailable' }
+  | { readonly kind: 'failed'; readonly error: SentError }
+  | { readonly kind: 'dataSet'; readonly error: SentError | null }
+  | { readonly kind: 'stopping' }
+  | { readonly kind: 'lost'; readonly reason: LossReason }
+  | { readonly kind: 'released' };
+
+/** `version` is 0 if the register does not exist. */
+export interface HolderEvent {
+  readonly kind: 'holder';
+  readonly holder: QueueEntry | null;
+  readonly version: number;
+}
+
+export type ChannelEvent = LockEvent | HolderEvent | { readonly kind: 'hint'; readonly hint: ChangeHint | null };
+
+/** These concern all holds of a thread, so their cost does not depend on the number of holds. */
+export type LeaseEvent =
+  | { readonly kind: 'renewed'; readonly leaseMs: number; readonly remainingMs: number; readonly systemMs: number }
+  | { readonly kind: 'leaseLost' };
+
+export type ServiceCall =
+  | { readonly kind: 'read'; readonly key: RegisterKey; readonly options: BackendOptions }
+  /** Writes only if the register has the `expected` version, which is 0 if it must not exist. */
+  | {
+      readonly kind: 'swap';
+      readonly key: RegisterKey;
+      readonly options: BackendOptions;
+      readonly expected: number;
+      readonly value: unknown;
+    }
+  | { readonly kind: 'list'; readonly prefix: RegisterKey }
+  | { readonly kind: 'queue'; readonly key: RegisterKey }
+  | { readonly kind: 'queues'; readonly prefix: RegisterKey }
+  | { readonly kind: 'drain' };
+
+/** An entry whose lease has not expired. */
+export interface LiveEntry extends QueueEntry {
+  readonly leaseMs: number;
+}
+
+export interface LiveQueue {
+  readonly key: RegisterKey;
+  readonly entries: readonly LiveEntry[];
+}
+
+export interface ServiceReplies {
+  read: Versioned | null;
+  swap: ChangeResult;
+  list: (Versioned & { readonly key: RegisterKey })[];
+  queue: LiveQueue;
+  queues: LiveQueue[];
+  drain: null;
+}
+
+export type ServiceReply = { readonly value: unknown } | { readonly error: SentError };
+
+/** A `StoreError` on its way between threads. */
+export type SentError = Pick<StoreError, 'code' | 'outcome' | 'message' | 'details'>;
+
+export function toSentError({ code, outcome, message, details }: StoreError): SentError {
+  return { code, outcome, message, details };
+}
+
+export function fromSentError({ code, outcome, message, details }: SentError): StoreError {
+  return new StoreError(code, outcome, message, { details });
+}
+
+const CHANNEL = { client: isPid, id: isCount };
+const isOptions = object({ timeoutMs: optional(isWait) });
+
+export const isServiceCast: Shape = union({
+  acquire: {
+    ...CHANNEL,
+    key: isText,
+    lockKind: isText,
+    owner: orNull(isPid),
+    permits: isCount,
+    mode: isText,
+    isFenced: isFlag,
+  },
+  watchHolder: { ...CHANNEL, key: isText },
+  subscribe: { ...CHANNEL, prefix: isText },
+  setData: CHANNEL,
+  close: CHANNEL,
+});
+
+export const isServiceCall: Shape = union({
+  read: { key: isText, options: isOptions },
+  swap: { key: isText, options: isOptions, expected: isCount },
+  list: { prefix: isText },
+  queue: { key: isText },
+  queues: { prefix: isText },
+  drain: {},
+});

@@ -1,0 +1,357 @@
+/**
+ * The process `Paxtor.Locks`, one per node. It renews the node's lease, queues the lock requests of all threads, and
+ * gives those threads access to the registers. It runs on the system thread, so a blocked application cannot delay it.
+ */
+import { Exit, isDown, isPid, type Pid, type TimerHandle } from '../../../runtime/index.ts';
+import {
+  describeValue,
+  innerOf,
+  nobodyOf,
+  onAbort,
+  reasonOf,
+  tuple2,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
+import {
+  Next,
+  type Call,
+  type CallResult,
+  type CastResult,
+  type From,
+  type InitResult,
+} from '../../../supervisors/index.ts';
+import { replyTo } from '../../../supervisors/server/call.ts';
+import {
+  KEEP,
+  nameInKey,
+  type HintListener,
+  type RegisterKey,
+  type Registers,
+  type Versioned,
+} from '../../backends/registers.ts';
+import { asStoreError, type StoreError } from '../../errors.ts';
+import type { Shape } from '../../server/shape.ts';
+import { StoreServer } from '../../server/store-server.ts';
+import { pause, within } from '../../server/waiting.ts';
+import { coordinationError } from '../error-messages.ts';
+import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/lease-watcher.ts';
+import type { Incarnation, LeaseId, LeaseRecord } from '../leases/lease.ts';
+import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
+import { leaseTimes } from '../leases/times.ts';
+import { log } from '../log-messages.ts';
+import { LockTable, type TrackedRequest } from './lock-table.ts';
+import {
+  isServiceCall,
+  isServiceCast,
+  toSentError,
+  type ChannelEvent,
+  type LeaseEvent,
+  type LiveQueue,
+  type LockEvent,
+  type LockRequest,
+  type ServiceCall,
+  type ServiceCast,
+  type ServiceReplies,
+  type ServiceReply,
+} from './messages.ts';
+import { lockPrefix, queueChange, readQueue, type LockKind } from './queue.ts';
+
+export interface LockServerArgs {
+  readonly registers: Registers;
+  readonly leaseMs: number;
+  readonly incarnation: Incarnation;
+}
+
+/** The client process of one thread. */
+interface Client {
+  readonly pid: Pid;
+  readonly requests: Map<number, TrackedRequest>;
+  /** The functions that end its watches and subscriptions. */
+  readonly subscriptions: Map<number, () => void>;
+}
+
+/** How long a graceful shutdown waits for functions that hold locks, and for singletons. */
+const DRAIN_MS = 5000;
+const DRAIN_SINGLETONS_MS = 20_000;
+const DRAIN_POLL_MS = 5;
+/** A node that shuts down leaves these to other nodes at once. */
+const ROLES: readonly LockKind[] = ['leader', 'singleton', 'cron'];
+/** Entries of expired leases block no request, so their removal can wait until the failover is over. */
+const SWEEP_AFTER_MS = 60_000;
+
+const isAnyDown = isDown();
+
+export class LockServer
+  extends StoreServer<null, Call<ServiceCall, ServiceReply>, ServiceCast, LockServerArgs>
+  implements LeaseOwner, LeaseListener
+{
+  protected override readonly asks: Shape = isServiceCall;
+  protected override readonly tells: Shape = isServiceCast;
+  readonly #clients = new Map<string, Client>();
+  #at!: Scheduler;
+  #registers!: Registers;
+  #lease!: OwnLease;
+  #leases!: LeaseWatcher;
+  #table!: LockTable;
+  #announced: LeaseId | null = null;
+  #phase: 'running' | 'draining' | 'closed' = 'running';
+  #sweep: TimerHandle | null = null;
+
+  protected override begin({ registers, leaseMs, incarnation }: LockServerArgs): InitResult<null> {
+    const { self } = this;
+    const { env } = (this.#at = innerOf(self).scheduler);
+    const record = (): LeaseRecord => ({ server: self.pid, leaseMs, incarnation: incarnation.describe() });
+    this.#registers = registers;
+    this.#lease = new OwnLease(registers, env, leaseTimes(leaseMs), record, this);
+    this.#leases = new LeaseWatcher(registers, self, incarnation, this);
+    this.#table = new LockTable(registers, env, this.#lease, this.#leases, self.signal);
+    this.#scheduleSweep();
+    onAbort(self.signal, () => {
+      this.#lease.close();
+      this.#sweep?.cancel();
+      for (const { subscriptions } of this.#clients.values()) for (const end of subscriptions.values()) end();
+    });
+    return Next.ok(null);
+  }
+
+  protected override onCall(call: ServiceCall, from: From<ServiceReply>): CallResult<null, ServiceReply> {
+    const { self } = this;
+    this.#answer(call)
+      .then(
+        (value) => ({ value }),
+        (error: unknown) => ({ error: toSentError(asStoreError(error)) }),
+      )
+      .then((reply) => self.signal.aborted || replyTo(self, from, reply))
+      .catch((error: unknown) => self.signal.aborted || innerOf(self).end(reasonOf(error)));
+    return Next.noreply(null);
+  }
+
+  protected override onCast(cast: ServiceCast): CastResult<null> {
+    const client = this.#clientOf(cast.client);
+    const { id } = cast;
+    const notify = (event: ChannelEvent): void => this.#send(client, id, event);
+    const onHint: HintListener = (hint) =>
+      notify({ kind: 'hint', hint: hint && { key: hint.key, version: hint.version, value: hint.value } });
+    const request = client.requests.get(id);
+    switch (cast.kind) {
+      case 'acquire':
+        this.#acquire(client, cast);
+        break;
+      case 'watchHolder':
+        client.subscriptions.set(id, this.#table.watchHolder(cast.key, notify));
+        break;
+      case 'subscribe':
+        client.subscriptions.set(id, this.#registers.onChange(cast.prefix, onHint));
+        break;
+      case 'setData':
+        if (request !== undefined) this.#table.setData(request, cast.data);
+        break;
+      case 'close':
+        if (request !== undefined) this.#table.release(request);
+        client.subscriptions.get(id)?.();
+        client.subscriptions.delete(id);
+    }
+    return Next.noreply(null);
+  }
+
+  override handleInfo(message: unknown): CastResult<null> {
+    if (!isAnyDown(message)) return Next.noreply(null);
+    this.#leases.onDown(message);
+    const client = isPid(message.object) ? this.#clients.get(message.object.key) : undefined;
+    if (client !== undefined) {
+      this.#clients.delete(client.pid.key);
+      for (const request of client.requests.values()) this.#table.release(request);
+      for (const end of client.subscriptions.values()) end();
+    }
+    return Next.noreply(null);
+  }
+
+  isLeaseNeeded(): boolean {
+    return this.#table.hasRequests;
+  }
+
+  onRenewed(): void {
+    for (const client of this.#clients.values()) this.#sendDeadline(client);
+    const id = this.#lease.current();
+    if (id !== this.#announced) this.#table.onLeaseCreated();
+    this.#announced = id;
+  }
+
+  onLost(silentMs: number): void {
+    for (const client of this.#clients.values()) this.#send(client, 0, { kind: 'leaseLost' });
+    const lost = this.#table.onLeaseLost();
+    if (lost.length > 0) log(this.#at, { code: 'lease_lost', locks: lost.length, silentMs });
+    for (const client of this.#clients.values()) {
+      const { size } = client.requests;
+      for (const [id, { state }] of client.requests) if (state === 'gone') client.requests.delete(id);
+      if (client.requests.size < size) void this.#killIfBlocked(client.pid);
+    }
+  }
+
+  onUnavailable(): void {
+    this.#table.onLeaseUnavailable();
+  }
+
+  onLeaseFailed(id: LeaseId): void {
+    this.#table.onLeaseFailed(id);
+  }
+
+  onExpiredHere({ server }: LeaseRecord): void {
+    if (server.nodeAtom !== this.self.nodeAtom) log(this.#at, { code: 'lease_expired', peer: server.node });
+    this.#scheduleSweep();
+  }
+
+  #clientOf(pid: Pid): Client {
+    const known = this.#clients.get(pid.key);
+    if (known !== undefined) return known;
+    const client: Client = { pid, requests: new Map(), subscriptions: new Map() };
+    this.#clients.set(pid.key, client);
+    this.self.monitor(pid);
+    if (this.#lease.current() !== null) this.#sendDeadline(client);
+    return client;
+  }
+
+  #acquire(client: Client, cast: ServiceCast & { kind: 'acquire' }): void {
+    const { id } = cast;
+    const notify = (event: LockEvent): void => {
+      if (event.kind === 'unavailable' || event.kind === 'lost' || event.kind === 'released')
+        client.requests.delete(id);
+      this.#send(client, id, event);
+      if (event.kind === 'lost') void this.#killIfBlocked(client.pid);
+    };
+    if (this.#refuses(cast)) notify({ kind: 'failed', error: toSentError(stoppingError(cast)) });
+    else client.requests.set(id, this.#table.acquire(cast, cast.owner ?? client.pid, notify));
+  }
+
+  #send({ pid }: Client, id: number, event: ChannelEvent | LeaseEvent): void {
+    if (!this.self.signal.aborted) this.self.send(pid, tuple2(id, event));
+  }
+
+  #sendDeadline(client: Client): void {
+    const systemMs = this.#at.env.systemTime();
+    const { leaseMs } = this.#lease.times;
+    this.#send(client, 0, { kind: 'renewed', leaseMs, remainingMs: this.#lease.remainingMs(), systemMs });
+  }
+
+  /** A blocked thread does not hear that it has lost a lock. Only the thread of an isolated process can be stopped. */
+  async #killIfBlocked(client: Pid): Promise<void> {
+    const at = this.#at;
+    if (!at.outside.isIsolated(client)) return;
+    const graceMs = this.#lease.times.stopMs / 2;
+    if (
+      (await within(
+        at.processInfo(client).then(() => true),
+        at.env,
+        graceMs,
+      )) !== null
+    )
+      return;
+    if (at.outside.isAlive(client)) at.outside.enforceKill(client, graceMs / 2);
+    at.exit(nobodyOf(at), client, Exit.kill);
+    log(at, { code: 'lock_holder_killed', process: client.toString() });
+  }
+
+  async #answer(call: ServiceCall): Promise<ServiceReplies[ServiceCall['kind']]> {
+    const registers = this.#registers;
+    switch (call.kind) {
+      case 'read':
+        return registers.read(call.key, call.options);
+      case 'swap':
+        return registers.change(
+          call.key,
+          (found) => ((found?.version ?? 0) === call.expected ? call.value : KEEP),
+          call.options,
+        );
+      case 'list':
+        return this.#list(call.prefix);
+      case 'queue':
+        return this.#liveQueue(call.key, await registers.read(call.key));
+      case 'queues':
+        await this.#table.settled();
+        return Promise.all((await this.#list(call.prefix)).map((found) => this.#liveQueue(found.key, found)));
+      case 'drain':
+        return this.#drain().then(() => null);
+    }
+  }
+
+  async #list(prefix: RegisterKey): Promise<ServiceReplies['list']> {
+    const all = [];
+    for await (const found of this.#registers.list(prefix)) all.push(found);
+    return all;
+  }
+
+  async #liveQueue(key: RegisterKey, found: Versioned | null): Promise<LiveQueue> {
+    const all = [...readQueue(found), ...this.#table.overflowOf(key)];
+    await this.#leases.resolve(all.map(({ lease }) => lease));
+    const entries = all.flatMap((entry) => {
+      const record = this.#leases.recordOf(entry.lease);
+      return record === undefined ? [] : [{ ...entry, leaseMs: record.leaseMs }];
+    });
+    return { key, entries };
+  }
+
+  #scheduleSweep(): void {
+    const sweep = (): void => {
+      this.#sweep = null;
+      this.#removeExpiredEntries().catch((error: unknown) => (asStoreError(error), this.#scheduleSweep()));
+    };
+    if (!this.self.signal.aborted) this.#sweep ??= this.#at.env.setTimer(SWEEP_AFTER_MS, sweep, true);
+  }
+
+  async #removeExpiredEntries(): Promise<void> {
+    const statusOf = (id: LeaseId): LeaseStatus => (this.#leases.status(id) === 'expired' ? 'expired' : 'live');
+    for await (const found of this.#registers.list(lockPrefix())) {
+      const leases = readQueue(found).map(({ lease }) => lease);
+      await this.#leases.resolve(leases);
+      if (this.self.signal.aborted) return;
+      const update = { lease: null, requests: new Map(), statusOf, systemMs: this.#at.env.systemTime() };
+      if (leases.some((id) => statusOf(id) === 'expired'))
+        await this.#registers.change(found.key, queueChange(update, false));
+    }
+  }
+
+  #refuses({ lockKind }: LockRequest): boolean {
+    return this.#phase === 'closed' || (this.#phase === 'draining' && ROLES.includes(lockKind));
+  }
+
+  /**
+   * A graceful shutdown has two rounds. In the first, ordinary locks are still granted, because the work that is
+   * finishing may need them. The second lets the work finish that began during the first.
+   */
+  async #drain(): Promise<void> {
+    const notified = new Set<TrackedRequest>();
+    for (const phase of ['draining', 'closed'] as const) {
+      this.#phase = phase;
+      const requests = [...this.#table.requests()];
+      for (const request of requests)
+        if ((request.state === 'new' || request.state === 'waiting') && this.#refuses(request.spec))
+          this.#table.refuse(request, stoppingError(request.spec));
+      const held = requests.filter((request) => request.state === 'held' && !notified.has(request));
+      for (const request of held) request.notify({ kind: 'stopping' });
+      for (const request of held) notified.add(request);
+      await this.#untilReleased(held, ({ owner, lockKind }) =>
+        lockKind === 'singleton' ? DRAIN_SINGLETONS_MS : owner === null ? DRAIN_MS : 0,
+      );
+    }
+    // The remaining holders get their time to stop, and then one write frees all of their locks.
+    const remaining = [...this.#table.requests()].filter(({ state }) => state === 'held');
+    for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
+    if (remaining.length > 0) await pause(this.#at.env, this.#lease.times.stopMs, this.self.signal);
+    const released = this.#lease.release();
+    this.#lease.close();
+    await released;
+    this.#table.onLeaseLost();
+  }
+
+  async #untilReleased(requests: readonly TrackedRequest[], timeoutOf: (spec: LockRequest) => number): Promise<void> {
+    const { env } = this.#at;
+    const startedMs = env.now();
+    for (const request of requests)
+      while (request.state === 'held' && env.now() < startedMs + timeoutOf(request.spec) && !this.self.signal.aborted)
+        await pause(env, DRAIN_POLL_MS);
+  }
+}
+
+function stoppingError({ key }: LockRequest): StoreError {
+  return coordinationError('node_stopping', 'not-applied', { name: describeValue(nameInKey(key)) });
+}

@@ -1,0 +1,84 @@
+/** The node's lease as one thread knows it. The thread keeps the deadline itself, in case the lock server is blocked. */
+import type { Env, TimerHandle } from '../../../runtime/index.ts';
+import { Deadline, LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../leases/times.ts';
+import type { LeaseEvent, LossReason } from './messages.ts';
+
+export interface LeaseDependent {
+  lose(reason: LossReason): void;
+}
+
+export class ThreadLease {
+  times: LeaseTimes = leaseTimes(LEASE_MS_DEFAULT);
+  readonly #env: Env;
+  readonly #holds = new Set<LeaseDependent>();
+  #deadline: Deadline | null = null;
+  #timer: TimerHandle | null = null;
+  #onVerdict: (() => void)[] = [];
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  get hasHolds(): boolean {
+    return this.#holds.size > 0;
+  }
+
+  remainingMs(): number {
+    return Math.max(0, this.#deadline?.remainingMs() ?? 0);
+  }
+
+  /** Whether a renewal is overdue by a whole renewal interval. */
+  isDoubtful(): boolean {
+    return this.remainingMs() < this.times.validMs - 2 * this.times.renewMs;
+  }
+
+  /** Resolves when the next renewal has arrived, or the holds are lost. */
+  nextVerdict(): Promise<void> {
+    return new Promise((resolve) => this.#onVerdict.push(resolve));
+  }
+
+  add(hold: LeaseDependent): void {
+    this.#holds.add(hold);
+    if (this.#timer === null) this.#armTimer();
+  }
+
+  delete(hold: LeaseDependent): void {
+    this.#holds.delete(hold);
+    this.#wake();
+  }
+
+  onEvent(event: LeaseEvent): void {
+    if (event.kind === 'leaseLost') return this.#loseAll();
+    this.times = leaseTimes(event.leaseMs);
+    // Threads share only the system clock. It tells how long the event has waited for this thread.
+    const ageMs = Math.max(0, this.#env.systemTime() - event.systemMs);
+    this.#deadline = new Deadline(this.#env, event.remainingMs - ageMs);
+    this.#armTimer();
+    this.#wake();
+  }
+
+  /** If this thread was blocked, its timer runs before it has read the renewals that came meanwhile. So it waits again. */
+  #armTimer(): void {
+    const env = this.#env;
+    const waitAgain = (): void => {
+      const timer = env.setTimer(
+        this.times.stopMs / 2,
+        () => env.yieldTurn(() => this.#timer === timer && this.#loseAll()),
+        true,
+      );
+      this.#timer = timer;
+    };
+    this.#timer?.cancel();
+    this.#timer = this.hasHolds ? env.setTimer(this.remainingMs(), waitAgain, true) : null;
+  }
+
+  #loseAll(): void {
+    this.#timer?.cancel();
+    this.#timer = this.#deadline = null;
+    for (const hold of [...this.#holds]) hold.lose('lease_lost');
+  }
+
+  #wake(): void {
+    if (this.#onVerdict.length > 0) for (const resolve of this.#onVerdict.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,35 @@
+/** Singletons that always run. Each node keeps a runner that waits for the lock on the name. */
+import { isExit, type Self } from '../../../runtime/index.ts';
+import { innerOf, samePid } from '../../../runtime/internal.ts';
+import { endChild } from '../../../supervisors/supervisor/start-child.ts';
+import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { isHandedOn, spawnRunner } from './runner.ts';
+import type { SingletonJob } from './spec.ts';
+
+const RESTART_MS_MIN = 10;
+const RESTART_MS_MAX = 10_000;
+
+/** Exits as the singleton does. After a move or a lost lock it waits again, so its supervisor sees no failure. */
+export async function standBy(self: Self, job: SingletonJob): Promise<void> {
+  self.trapExit(true);
+  markInternal(self);
+  for (;;) {
+    const runner = await spawnRunner(self, job, 'standby');
+    const { pid, reason } = await self.receive(isExit());
+    if (!samePid(pid, runner)) await endChild(self, runner, 'infinity');
+    if (!samePid(pid, runner) || !isHandedOn(reason)) self.exit(reason);
+  }
+}
+
+/** For an eager singleton, which has no supervisor. It is restarted with exponential backoff. */
+export async function standByForever(self: Self, job: SingletonJob): Promise<void> {
+  self.trapExit(true);
+  markInternal(self);
+  const { env } = innerOf(self).scheduler;
+  for (let waitMs = RESTART_MS_MIN; ; waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
+    const startedMs = env.now();
+    await self.receive(isExit(self.spawnLink((own) => standBy(own, job))));
+    if (env.now() - startedMs > RESTART_MS_MAX) waitMs = RESTART_MS_MIN;
+    await sleepInProcess(self, waitMs);
+  }
+}

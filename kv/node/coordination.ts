@@ -1,0 +1,62 @@
+/** Starts and stops the processes of a node that serve locks, leaders, singletons and `{ global }` names. */
+import type { Pid, Self } from '../../runtime/index.ts';
+import { innerOf, invalidArgument, onAbort, runProcess, type Scheduler } from '../../runtime/internal.ts';
+import { Supervisor, type ChildSpec } from '../../supervisors/index.ts';
+import { PaxosRegisters } from '../backends/paxos.ts';
+import { installGlobalNames } from '../coordination/global-names.ts';
+import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
+import { callService } from '../coordination/service/client.ts';
+import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/service/messages.ts';
+import { LockServer } from '../coordination/service/server.ts';
+import { NAMES_SERVER } from '../coordination/singletons/messages.ts';
+import { NamesServer } from '../coordination/singletons/names-server.ts';
+import { asStoreError } from '../errors.ts';
+import { markInternal } from '../server/processes.ts';
+import { incarnationAt } from './incarnation.ts';
+
+export interface LockSettings {
+  readonly leaseMs: number;
+  /** Set by `quorate lock`, whose child process may outlive it. */
+  readonly leavesChildren?: boolean;
+}
+
+/** Every worker thread of a node loads this module first, to get `{ global }` names. */
+export const GLOBAL_NAMES_ENTRY: string = new URL('./global-names-entry.js', import.meta.url).href;
+
+/** @throws `badarg` */
+export function readLeaseMs(operation: string, leaseMs: number = LEASE_MS_DEFAULT): number {
+  if (Number.isSafeInteger(leaseMs) && leaseMs >= LEASE_MS_MIN) return leaseMs;
+  throw invalidArgument(operation, 'leaseMs', `a whole number of milliseconds from ${LEASE_MS_MIN}`, leaseMs);
+}
+
+/** A child for the system thread. It must come after the bucket `LOCK_BUCKET`. */
+export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings): ChildSpec {
+  const start = (self: Self): Promise<Pid> => {
+    const at = innerOf(self).scheduler;
+    const args = {
+      registers: new PaxosRegisters(at, LOCK_BUCKET),
+      leaseMs,
+      incarnation: incarnationAt(at, leavesChildren),
+    };
+    return LockServer.startLink(args, { self, name: LOCK_SERVER });
+  };
+  return { id: LOCK_SERVER.name, start };
+}
+
+/** Starts what must run on the application's thread, unless it is running. It ends with the node. */
+export async function startNames(at: Scheduler): Promise<void> {
+  if (at.whereis(NAMES_SERVER) !== undefined) return;
+  await runProcess(at, async (self) => {
+    const start = (supervisor: Self): Promise<Pid> => {
+      markInternal(supervisor);
+      onAbort(supervisor.signal, installGlobalNames());
+      return NamesServer.startLink(null, { self: supervisor, name: NAMES_SERVER });
+    };
+    self.unlink(await Supervisor.startLink({ children: [{ id: NAMES_SERVER.name, start }] }, { self }));
+  });
+}
+
+/** Lets the work under this node's locks finish, stops its singletons, and releases its lease. */
+export async function drainLocks(at: Scheduler): Promise<void> {
+  await callService(at, { kind: 'drain' }, Infinity).catch(asStoreError);
+}

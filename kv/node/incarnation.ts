@@ -1,0 +1,64 @@
+/** Describes this run of the node in its lease, and proves that the runs of other nodes have ended (PROTOCOL.md, 10.4). */
+import { readlinkSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { hostOf, isLoopback, nobodyOf, realEnv, type Scheduler } from '../../runtime/internal.ts';
+import type { Incarnation } from '../coordination/leases/lease.ts';
+import { isCount, isText, object, orNull } from '../server/shape.ts';
+import { memberIdAt } from '../storage/replica.ts';
+
+interface Description {
+  /** The node name and the id of its data directory. */
+  readonly member: string | null;
+  readonly creation: number;
+  /** Identifies the table of OS processes; null unless the node's name is a loopback address. */
+  readonly processTable: string | null;
+  readonly osPid: number;
+}
+
+const isDescription = object({
+  member: orNull(isText),
+  creation: isCount,
+  processTable: orNull(isText),
+  osPid: isCount,
+});
+
+/** `leavesChildren`: work under the node's locks can outlive its OS process, so the end of that process proves nothing. */
+export function incarnationAt(at: Scheduler, leavesChildren: boolean): Incarnation {
+  const node = at.nodeName.name;
+  const processTable = at.env === realEnv && isLoopback(hostOf(node)) ? describeProcessTable() : null;
+  const describe = (): Description => {
+    const id = memberIdAt(at);
+    const member = id === null ? null : `${node} ${id}`;
+    return {
+      member,
+      creation: nobodyOf(at).creation,
+      processTable: leavesChildren ? null : processTable,
+      osPid: at.env === realEnv ? process.pid : 0,
+    };
+  };
+  const hasEnded = (described: unknown): boolean => {
+    if (!isDescription(described)) return false;
+    const [other, own] = [described as Description, describe()];
+    // Only one node at a time can lock a data directory.
+    if (own.member !== null && other.member === own.member) return other.creation !== own.creation;
+    return processTable !== null && other.processTable === processTable && !isRunning(other.osPid);
+  };
+  return { describe, hasEnded };
+}
+
+/** Containers may share a loopback interface without sharing process ids. */
+function describeProcessTable(): string | null {
+  try {
+    return process.platform === 'linux' ? `${hostname()} ${readlinkSync('/proc/self/ns/pid')}` : hostname();
+  } catch {
+    return null;
+  }
+}
+
+function isRunning(osPid: number): boolean {
+  try {
+    return process.kill(osPid, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
+  }
+}

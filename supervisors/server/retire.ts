@@ -1,0 +1,92 @@
+/**
+ * The planned exit of a server that another one will replace: `{system, From, {'$retire', IdleMs, ShutdownMs}}`. When no
+ * call or cast has arrived for `IdleMs`, the server runs `terminate` and exits with `shutdown`. Calls that it has not
+ * begun get `noproc`, which tells their callers that they can safely call the successor.
+ */
+import { Exit, isTagged, type Atom, type Env, type Pid, type Self, type Tuple } from '../../runtime/index.ts';
+import {
+  aliasOf,
+  createDown,
+  DOWN,
+  GEN_CALL,
+  innerOf,
+  isCast,
+  nameAtom,
+  tuple2,
+  tuple3,
+} from '../../runtime/internal.ts';
+import { SYSTEM } from '../atoms.ts';
+import { isRequest } from './call.ts';
+
+const RETIRE: Atom = nameAtom('$retire');
+
+/** The call that the server was started for is still on its way. */
+const FIRST_USE_MS = 1000;
+
+export interface Retirement {
+  /** With 0, the server retires as soon as it has handled the messages before the request. */
+  readonly idleMs: number;
+  /** It is killed if `terminate` takes longer. */
+  readonly shutdownMs: number;
+}
+
+export function askToRetire(self: Self, server: Pid, retirement: Retirement): void {
+  self.send(server, retireMessage(self.pid, retirement));
+}
+
+function retireMessage(from: Pid, { idleMs, shutdownMs }: Retirement): unknown {
+  return tuple3(SYSTEM, tuple2(from, RETIRE), tuple3(RETIRE, idleMs, shutdownMs));
+}
+
+/** Returns null for any other system request. */
+export function readRetirement(request: unknown): Retirement | null {
+  if (!isTagged(request, RETIRE, 3)) return null;
+  const [, idleMs, shutdownMs] = request;
+  return typeof idleMs === 'number' && typeof shutdownMs === 'number' ? { idleMs, shutdownMs } : null;
+}
+
+/** Moves the calls and casts of a server on this thread behind the request to retire. */
+export function skipBacklog(self: Self, server: Pid): void {
+  const process = innerOf(self).scheduler.find(server);
+  const isWork = (message: unknown): message is Tuple => isCast(message) || isTagged(message, GEN_CALL, 3);
+  for (const message of process?.takeAll(isWork, null) ?? []) process?.deliver(message);
+}
+
+/** Counts the time for which a server has not been used. */
+export class IdleTimer {
+  /** The request that the server handles when the time is up. */
+  readonly message: unknown;
+  readonly #env: Env;
+  readonly #idleMs: number;
+  #dueMs: number;
+
+  constructor(self: Self, { idleMs, shutdownMs }: Retirement) {
+    this.message = retireMessage(self.pid, { idleMs: 0, shutdownMs });
+    this.#env = innerOf(self).scheduler.env;
+    this.#idleMs = idleMs;
+    this.#dueMs = this.#env.now() + Math.max(idleMs, FIRST_USE_MS);
+  }
+
+  onUse(): void {
+    this.#dueMs = this.#env.now() + this.#idleMs;
+  }
+
+  remainingMs(): number {
+    return Math.max(0, this.#dueMs - this.#env.now());
+  }
+}
+
+/** Refuses the waiting calls and exits in the same step, so that no call can arrive in between. */
+export function exitRetired(self: Self, reason: unknown): void {
+  refuseWaitingCalls(self);
+  innerOf(self).end(reason);
+}
+
+export function refuseWaitingCalls(self: Self): void {
+  const inner = innerOf(self);
+  if (!inner.alive) return;
+  for (const [, [, tag]] of inner.takeAll((message) => isRequest(message, GEN_CALL), null)) {
+    const alias = aliasOf(tag);
+    if (alias !== undefined) inner.sendMade(alias, createDown(alias, self.pid, Exit.noproc, DOWN));
+  }
+}
