@@ -186,11 +186,6 @@ function Lifetimes({ until }: { readonly until: KeyAnswer['until'] }): JSX.Eleme
               the key <code>{what}</code> goes
             </>
           )}
-          {kind === 'lock' && (
-            <>
-              <code>{what}</code> gives it back
-            </>
-          )}
           {kind === 'time' && `its time is up, in ${duration(Number(what))}`}
         </li>
       ))}
