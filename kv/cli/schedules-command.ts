@@ -1,29 +1,23 @@
-/**
- * `quorate schedules`: when they come next and what became of the last ticks; and running one now, pausing it, going
- * on.
- */
+/** `quorate schedules`: lists schedules with their recent outcomes, and runs, pauses or resumes one of them. */
 import { realEnv } from '../../runtime/internal.ts';
+import { cron, runAndWait } from '../coordination/cron/cron.ts';
+import type { PastTick, ScheduleStatus } from '../coordination/cron/status.ts';
+import { dateOf } from '../coordination/cron/ticks.ts';
 import { StoreError } from '../errors.ts';
-import { cron, tellIfUntaken } from '../coordination/cron/cron.ts';
-import { explainUntaken, UNTAKEN_MS, type PastTick, type ScheduleStatus } from '../coordination/cron/status.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
 import { printJson, printLines, tell } from './print.ts';
 
-/** So many of the last ticks are shown. */
-const PAST_SHOWN = 5;
+const PAST_TICKS_SHOWN = 5;
+/** An idle instance starts a tick within a second. */
+const OVERDUE_MS = 10_000;
 
-export async function runSchedulesCommand({ act, json, ...asked }: SchedulesCommand): Promise<number> {
-  const guest = await startGuest(asked);
+export async function runSchedulesCommand({ act, json, ...options }: SchedulesCommand): Promise<number> {
+  const guest = await startGuest(options);
   try {
-    if (act?.kind === 'run') {
-      if ((await cron.list()).some(({ name }) => name === act.name))
-        tell(`${act.name} is to run now, on an instance that has started it; this command waits for its end`);
-      const over = new AbortController();
-      void tellIfUntaken(guest.node.scheduler, act.name, over.signal, tell);
-      assertDone(await cron.run(act.name).finally(() => over.abort()));
-    } else if (act !== undefined) await cron[act.kind](act.name);
+    if (act?.kind === 'run') await runNow(act.name);
+    else if (act !== undefined) await cron[act.kind](act.name);
     const all = await cron.list();
     const shown = act === undefined ? all : all.filter(({ name }) => name === act.name);
     if (json) printJson(shown);
@@ -37,22 +31,31 @@ export async function runSchedulesCommand({ act, json, ...asked }: SchedulesComm
   }
 }
 
-function assertDone({ tick, outcome, error }: PastTick): void {
+async function runNow(name: string): Promise<void> {
+  if ((await cron.list()).some((schedule) => schedule.name === name))
+    tell(`Running ${name} and waiting for it to end.`);
+  const { tick, outcome, error } = await runAndWait(name, {}, () => tell(noInstance(name)));
   if (outcome !== 'done') throw new CommandError('refused', `${tick} ${outcome}${error === null ? '' : `: ${error}`}`);
 }
 
+function noInstance(name: string): string {
+  return `No instance seems to run schedule ${name}. Start one, or delete the schedule with cron.remove.`;
+}
+
 function describe({ name, when, timeZone, isPaused, next, due, running, past }: ScheduleStatus): string[] {
-  const times = typeof when === 'number' ? `every ${when} ms` : `${when} ${timeZone}`;
-  const nextText = isPaused ? 'paused' : next === null ? 'never comes again' : `next ${next.toISOString()}`;
-  const isOverdue = running.length === 0 && next !== null && next.getTime() < realEnv.systemTime() - UNTAKEN_MS;
+  const times =
+    typeof when === 'number' ? `every ${when} ms` : dateOf(when) === null ? `${when} ${timeZone}` : `once at ${when}`;
+  const nextText = isPaused ? 'paused' : next === null ? 'no more ticks' : `next ${next.toISOString()}`;
+  const isOverdue = running.length === 0 && next !== null && next.getTime() < realEnv.systemTime() - OVERDUE_MS;
   return [
     `${name}: ${times}, ${nextText}`,
-    ...(isOverdue ? [`  overdue by this machine's clock: ${explainUntaken(name)}`] : []),
-    ...past.slice(-PAST_SHOWN).map(({ tick, outcome, node, error }) => {
-      const where = node === null ? '' : ` on ${node}`;
-      return `  ${outcome}${where}: ${tick}${error === null ? '' : `: ${error}`}`;
-    }),
-    ...running.map(({ tick, node, startedAt }) => `  runs on ${node} since ${startedAt.toISOString()}: ${tick}`),
-    ...due.map((tick) => `  waits: ${tick}`),
+    ...(isOverdue ? [`  overdue by this machine's clock: ${noInstance(name)}`] : []),
+    ...past.slice(-PAST_TICKS_SHOWN).map(describePast),
+    ...running.map(({ tick, node, startedAt }) => `  running on ${node} since ${startedAt.toISOString()}: ${tick}`),
+    ...due.map((tick) => `  waiting: ${tick}`),
   ];
+}
+
+function describePast({ tick, outcome, node, error }: PastTick): string {
+  return `  ${outcome}${node === null ? '' : ` on ${node}`}: ${tick}${error === null ? '' : `: ${error}`}`;
 }

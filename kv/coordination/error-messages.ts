@@ -61,6 +61,27 @@ export const COORDINATION_ERRORS = {
   ],
   singleton_nowhere: ['stopped', 'This node is shutting down, and no other node can start the singleton <name>.'],
   placement_failed: ['invalid_value', 'The placement function of <name> must return one of <nodes>: <why>'],
+
+  // Cron and once
+  invalid_argument: ['invalid_value', '<operation>: <path> must be <expected>.'],
+  cron_invalid_expression: [
+    'invalid_value',
+    "cron: '<expression>' is not a cron expression like '0 6 * * *'. <detail>",
+  ],
+  cron_never_matches: ['invalid_value', "cron: '<expression>' matches no time in the future."],
+  cron_not_found: ['invalid_value', '<operation>: there is no schedule <name>.'],
+  cron_queue_full: ['overloaded', 'cron.run: <limit> ticks of <name> are already waiting.'],
+  cron_run_queued: ['unknown', 'cron.run: the new run of <name> starts after the calling job, which cannot await it.'],
+  cron_removed: ['unknown', 'cron.run: the schedule <name> was removed before the outcome of the run was known.'],
+  cron_outcome_lost: ['unknown', 'cron.run: the run has ended, but the history of <name> no longer contains it.'],
+  cron_timed_out: ['timeout', 'The job took longer than <timeoutMs> ms.'],
+  cron_run_replaced: ['aborted', 'The next tick has replaced this run.'],
+  once_timed_out: ['timeout', 'once: timed out waiting for <name>. Another caller runs it, or there is no quorum.'],
+  once_aborted: ['aborted', 'once: the wait for <name> was aborted.'],
+  once_result_unstorable: [
+    'invalid_value',
+    'once: <name> is done, but its result cannot be stored, so other callers get null: <detail>',
+  ],
 } as const;
 
 export function coordinationError<K extends keyof typeof COORDINATION_ERRORS>(

@@ -1,6 +1,7 @@
 /** The level and text of every log line of locks, leaders, singletons and cron, by code. */
 import {
   error,
+  info,
   logChannel,
   LogLimit,
   logLine,
@@ -21,6 +22,16 @@ export interface CoordinationLogFields {
   singleton_stuck: { name: string; process: string; since: string; message: string | null };
   singleton_killed: { name: string };
   singleton_cast_lost: { name: string; detail: string };
+  cron_job_stuck: { name: string; tick: string; runner: string; since: string };
+  cron_run_died: { name: string; tick: string; runner: string };
+  /** `last` is null if the ticks that were missed precede those that still run. */
+  cron_ticks_missed: { name: string; first: string; last: string | null };
+  cron_no_instance: { name: string };
+  cron_job_replaced: { name: string };
+  cron_plan_overridden: { name: string; differences: readonly string[] };
+  cron_clock_behind: { name: string; until: string };
+  cron_record_reset: { name: string };
+  cron_record_unusable: { name: string; detail: string };
 }
 
 export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
@@ -43,6 +54,36 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   singleton_killed: error((f) => `The singleton ${f.name} did not stop within its shutdown time and was killed.`),
   singleton_cast_lost: error((f) => `Casts to the singleton ${f.name} were dropped: ${f.detail}`),
+  cron_job_stuck: warn(
+    (f) =>
+      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Set the option timeoutMs, and do not block the event loop.`,
+  ),
+  cron_run_died: error(
+    (f) => `The job of tick ${f.tick} did not finish, because ${f.runner} stopped, crashed or lost its lease.`,
+  ),
+  cron_ticks_missed: error(
+    (f) =>
+      `Missed ticks, because there was no instance or no quorum: ${f.first}${f.last === f.first ? '' : f.last === null ? ' and possibly later ones' : ` to ${f.last}`}. See the option missed.`,
+  ),
+  cron_no_instance: warn(
+    (f) =>
+      `cron.run is waiting, but no instance seems to run schedule ${f.name}. Start one, or delete the schedule with cron.remove.`,
+  ),
+  cron_job_replaced: warn(
+    (f) => `Schedule ${f.name} was started twice on this thread. The newer job replaces the older.`,
+  ),
+  cron_plan_overridden: info(
+    (f) =>
+      `Another instance has started schedule ${f.name} with ${f.differences.join(', ')}. That applies to all instances until one starts with other settings.`,
+  ),
+  cron_clock_behind: error(
+    (f) =>
+      `Schedule ${f.name} has already decided its ticks until ${f.until}, so a clock is or was wrong. To continue now, correct the clocks and call cron.remove.`,
+  ),
+  cron_record_reset: error((f) => `The stored state of schedule ${f.name} was malformed and has been reset.`),
+  cron_record_unusable: error(
+    (f) => `Schedule ${f.name} cannot run, because its stored state cannot be used: ${f.detail}`,
+  ),
 };
 
 const limits: WeakMap<Scheduler, Map<string, LogLimit>> = new WeakMap();

@@ -217,8 +217,6 @@ export const STORE_MESSAGES: LogTable<Record<StoreLogCode, { detail: string }>> 
   bucket_error: error(detail),
   bucket_info: info(detail),
   cluster_error: error(detail),
-  schedule_error: error(detail),
-  schedule_info: info(detail),
   watch_error: error(detail),
 };
 

@@ -20,7 +20,7 @@ export const NODE_ERRORS = {
   ],
   reserved_bucket: [
     'badarg',
-    "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option; a schedule can set keptIn.",
+    "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option.",
   ],
   duplicate_bucket: ['badarg', 'startQuorate: buckets lists <bucket> twice.'],
   incomplete_tls_variables: ['badarg', 'QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA must be set together.'],

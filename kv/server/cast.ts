@@ -8,14 +8,7 @@ export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
 export const STOPPING = 'Paxtor.Stopping';
 
 /** The store writes its own messages, and logs them under a code for the subsystem and the severity. */
-export const STORE_LOG_CODES = [
-  'bucket_error',
-  'bucket_info',
-  'cluster_error',
-  'schedule_error',
-  'schedule_info',
-  'watch_error',
-] as const;
+export const STORE_LOG_CODES = ['bucket_error', 'bucket_info', 'cluster_error', 'watch_error'] as const;
 export type StoreLogCode = (typeof STORE_LOG_CODES)[number];
 
 /**

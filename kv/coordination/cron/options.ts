@@ -1,42 +1,35 @@
-/** Options of schedules: a wrong one is an `invalid_value` that names it, and nothing is scheduled. */
-import { invalid, isName, type Checked } from '../../key.ts';
-import { findUnknownOption } from '../../errors.ts';
+/** The arguments of `cron`, and their validation. */
+import { findUnknownOption, refuseOption, type StoreError } from '../../errors.ts';
+import { coordinationError } from '../error-messages.ts';
 import type { Plan } from './record.ts';
-import { findSyntaxError, tickAfter } from './ticks.ts';
+import { dateOf, findSyntaxError, tickAfter } from './ticks.ts';
 
 export interface ScheduleOptions {
-  /** Where the expression is read, as in `Europe/Berlin`; default UTC. */
+  /** The time zone of the expression, such as `Europe/Berlin`. Default: UTC. */
   readonly timeZone?: string;
   /**
-   * What becomes of ticks at which nobody was there to run them, or the store could not be reached for more than a
-   * minute: `skip` them, run `once` for all of them, or `all`, the last hundred at most, one after the other. Default
-   * `skip`; the log names them.
+   * What happens to ticks that are more than a minute late, because no instance was running or there was no quorum:
+   * `skip` and log them (default), run the job `once` for all of them, or run `all` of them, up to the last 100.
    */
   readonly missed?: 'skip' | 'once' | 'all';
   /**
-   * When a tick comes while the run before goes on: `skip` it (default), `queue` it, `allow` both, or `replace`: the
-   * one before is told to end by its `signal`, and the new one begins when it has, or ten seconds later.
+   * What happens to a tick while the previous run is in progress: `skip` it (default), `queue` it, `allow` both, or
+   * `replace` the previous run. A replaced run's `signal` aborts, and the new run waits up to 10 s for it to end.
    */
   readonly overlap?: 'skip' | 'queue' | 'allow' | 'replace';
   /**
-   * When the node that runs a tick is lost, or stops before the job has ended: `report` it in the log (default), so
-   * that a tick runs at most once, or run it `again` elsewhere, so that it runs at least once.
+   * What happens when a node is lost or stops before its job has ended: `report` it in the log (default; a tick runs
+   * at most once), or run the tick `again` on another instance (a tick runs at least once).
    */
   readonly onDeath?: 'report' | 'again';
   /**
-   * A run that takes longer is told to end by its `signal`. It has failed when it throws then, or has not ended ten
-   * seconds later. Default: none, and a job that hangs holds up those after it.
+   * Aborts the `signal` of a run that takes longer. The run fails if it then throws, or has not ended 10 s later.
+   * Default: no limit, so a job that hangs blocks the following ticks.
    */
   readonly timeoutMs?: number;
-  /** All ticks begin later by the same time, drawn once from 0 to this: so not all schedules begin at the full hour. */
+  /** Delays all ticks by the same amount, which is chosen at random between 0 and this value. */
   readonly jitterMs?: number;
-  /**
-   * A bucket of this node that outlives the cluster, as one in Redis does. What is agreed about the schedule is written
-   * there too, before a job begins, and is found again when all nodes were stopped. While that bucket cannot be
-   * written, jobs wait. Only needed with `startQuorate({ storage: 'memory' })`.
-   */
-  readonly keptIn?: string;
-  /** Ends this instance of the schedule, as `stop` does. */
+  /** Stops this instance of the schedule, like `stop`. */
   readonly signal?: AbortSignal;
 }
 
@@ -45,42 +38,61 @@ export const CHOICES = {
   overlap: ['skip', 'queue', 'allow', 'replace'],
   onDeath: ['report', 'again'],
 } as const;
-const NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'keptIn', 'signal'];
-export const INTERVAL_MS_MIN = 100;
-/** Far beyond there are no dates. */
+const OPTION_NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'signal'];
+const INTERVAL_MS_MIN = 100;
+/** The limit for durations that are added to an instant, so that the sum is a valid `Date`. */
 const CENTURY_MS = 100 * 366 * 24 * 3_600_000;
+/** The record repeats the name in the id of every tick, and has to fit into a register. */
+const NAME_LENGTH_MAX = 500;
 
-export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Checked<Plan> {
-  if (typeof options !== 'object' || (options as unknown) === null)
-    return invalid('options', 'options must be an object');
-  const unknown = findUnknownOption(options, NAMES);
-  if (unknown !== null) return invalid(`options.${unknown.name}`, unknown.text);
-  for (const [name, choices] of Object.entries(CHOICES)) {
-    const given = options[name as keyof typeof CHOICES];
-    if (given !== undefined && !(choices as readonly string[]).includes(given))
-      return invalid(`options.${name}`, `${name} must be one of ${choices.join(', ')}`);
-  }
-  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0, keptIn, signal } = options;
-  if (timeoutMs !== null && !(typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs < Infinity))
-    return invalid('options.timeoutMs', 'timeoutMs must be a number of milliseconds above 0');
-  if (typeof jitterMs !== 'number' || !(jitterMs >= 0 && jitterMs <= CENTURY_MS))
-    return invalid('options.jitterMs', 'jitterMs must be a number of milliseconds, up to a century');
-  if (signal !== undefined && !(signal instanceof AbortSignal))
-    return invalid('options.signal', 'signal must be an AbortSignal');
-  if (keptIn !== undefined && !isName(keptIn)) return invalid('options.keptIn', 'keptIn must be the name of a bucket');
-  const fault = faultOfWhen(when, timeZone, nowMs);
-  if (fault !== null) return invalid('when', fault);
-  const { missed = 'skip', overlap = 'skip', onDeath = 'report' } = options;
-  const plan = { when: when as string | number, timeZone, missed, overlap, onDeath, timeoutMs, jitterMs };
-  return { ok: true, value: keptIn === undefined ? plan : { ...plan, keptIn } };
+export const isDelay = (ms: unknown): boolean => typeof ms === 'number' && ms >= 0 && ms <= CENTURY_MS;
+export const isInterval = (ms: unknown): boolean =>
+  Number.isInteger(ms) && isDelay(ms) && Number(ms) >= INTERVAL_MS_MIN;
+
+export function invalidArgument(path: string, expected: string, operation = 'cron'): StoreError {
+  return coordinationError('invalid_argument', 'not-applied', { operation, path, expected });
 }
 
-function faultOfWhen(when: unknown, timeZone: unknown, nowMs: number): string | null {
-  if (typeof timeZone !== 'string') return 'timeZone must be the name of a time zone';
-  if (typeof when === 'string') {
-    const plan = { when, timeZone };
-    return findSyntaxError(plan) ?? (tickAfter({ plan, sinceMs: 0 }, nowMs) === null ? `${when} never comes` : null);
+export function assertName(operation: string, name: unknown): void {
+  if (typeof name !== 'string' || name === '' || name.length > NAME_LENGTH_MAX)
+    throw invalidArgument('name', `a string of 1 to ${NAME_LENGTH_MAX} characters`, operation);
+}
+
+/** @throws `invalid_value` */
+export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Plan {
+  if (typeof options !== 'object' || (options as unknown) === null) throw invalidArgument('options', 'an object');
+  const unknown = findUnknownOption(options, OPTION_NAMES);
+  if (unknown !== null) throw refuseOption('cron', unknown.name, unknown.text);
+  for (const [name, choices] of Object.entries<readonly string[]>(CHOICES)) {
+    const given = options[name as keyof typeof CHOICES];
+    if (given !== undefined && !choices.includes(given))
+      throw invalidArgument(`options.${name}`, `one of ${choices.join(', ')}`);
   }
-  if (Number.isSafeInteger(when) && (when as number) >= INTERVAL_MS_MIN && (when as number) <= CENTURY_MS) return null;
-  return `when must be an expression of cron, or a whole number of milliseconds from ${INTERVAL_MS_MIN} to a century`;
+  const { missed = 'skip', overlap = 'skip', onDeath = 'report' } = options;
+  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0, signal } = options;
+  if (timeoutMs !== null && !(isDelay(timeoutMs) && timeoutMs > 0))
+    throw invalidArgument('options.timeoutMs', 'a positive number of milliseconds, up to a century');
+  if (!isDelay(jitterMs)) throw invalidArgument('options.jitterMs', 'a number of milliseconds, up to a century');
+  if (signal !== undefined && !(signal instanceof AbortSignal))
+    throw invalidArgument('options.signal', 'an AbortSignal');
+  if (typeof timeZone !== 'string' || findSyntaxError({ when: INTERVAL_MS_MIN, timeZone }) !== null)
+    throw invalidArgument('options.timeZone', "the name of a time zone, such as 'Europe/Berlin'");
+  return { when: readWhen(when, timeZone, nowMs), timeZone, missed, overlap, onDeath, timeoutMs, jitterMs };
+}
+
+function readWhen(when: unknown, timeZone: string, nowMs: number): string | number {
+  if (isInterval(when)) return when as number;
+  // A date in the past is valid, or an application could not restart after its job has run.
+  if (when instanceof Date && dateOf(when.toJSON()) !== null) return when.toISOString();
+  if (typeof when !== 'string')
+    throw invalidArgument(
+      'when',
+      `a cron expression, a valid Date, or whole milliseconds from ${INTERVAL_MS_MIN} to a century`,
+    );
+  const plan = { when, timeZone };
+  const detail = findSyntaxError(plan);
+  const fields = { path: 'when', expression: when.length > 80 ? `${when.slice(0, 77)}...` : when };
+  if (detail !== null) throw coordinationError('cron_invalid_expression', 'not-applied', { ...fields, detail });
+  if (dateOf(when) !== null || tickAfter({ plan, sinceMs: 0 }, nowMs) !== null) return when;
+  throw coordinationError('cron_never_matches', 'not-applied', fields);
 }

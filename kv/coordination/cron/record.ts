@@ -1,297 +1,253 @@
 /**
- * What the cluster has agreed on about a schedule, in one register: its plan, up to when its ticks are decided, what is
- * due, what runs, and what became of the last ones. Every function here is a change of that register, made by whichever
- * instance comes first; so a tick is given out once, and no instance is more than the others.
+ * The state of a schedule, which is stored in one register, and the pure functions that change it. Any instance may
+ * apply them, so there is no leader. Each function is idempotent, and returns its argument if nothing changes.
+ *
+ * A tick becomes due (`decide`), is claimed by an instance (`take`), starts (`begin`) and enters the history (`end`).
  */
 import type { Pid } from '../../../runtime/index.ts';
 import { samePid } from '../../../runtime/internal.ts';
-import { newestTicks, tickAfter, type Timing } from './ticks.ts';
+import { dateOf, newestTicks, tickAfter, type Timing } from './ticks.ts';
 
 export interface Plan {
-  /** An expression of cron, or the milliseconds from tick to tick. */
   readonly when: string | number;
   readonly timeZone: string;
   readonly missed: 'skip' | 'once' | 'all';
   readonly overlap: 'skip' | 'queue' | 'allow' | 'replace';
   readonly onDeath: 'report' | 'again';
   readonly jitterMs: number;
-  /** Null: a run may take as long as it does. */
   readonly timeoutMs: number | null;
-  /** The bucket that has a copy of the record. */
-  readonly keptIn?: string;
 }
 
-/** One planned run. */
 export interface Tick {
-  /** The same when it is run again: the schedule's name and the planned instant in UTC. */
+  /** The schedule's name and the planned instant in UTC. */
   readonly id: string;
   readonly plannedMs: number;
-  /** Counts how often it was begun, from 1. */
+  /** How often the tick has been started. */
   readonly attempt: number;
 }
 
-export interface Run extends Tick {
-  /** The process of the instance that runs it. */
+/** Identifies a run: the process of the instance, and a number that the instance uses only once. */
+export interface Claim {
   readonly runner: Pid;
-  /** Counts the ticks that this instance asked for: with `runner` it says which run this is. */
   readonly claim: number;
-  /** Whoever takes it for dead has this lock: the runner has it until it has ended, or must have stopped. */
-  readonly lock: string;
-  readonly startedMs: number;
-  /** The next one waits for its end. */
-  readonly isReplaced: boolean;
-  /** Its job was not called yet, and is not before this is false: should its runner be lost, another may have it. */
-  readonly isPending?: boolean;
 }
 
-/** Which run of which instance. */
-export type Claim = Pick<Run, 'runner' | 'claim'>;
+export interface Run extends Tick, Claim {
+  /** The runner holds this lock during the job. Other instances must acquire it before they declare the run dead. */
+  readonly lock: string;
+  readonly startedMs: number;
+  /** True until the job may be called. A pending tick can move to another instance without running twice. */
+  readonly isPending: boolean;
+  readonly isReplaced: boolean;
+  /** When to warn that the job is stuck. Null while the run is pending, and after the warning. */
+  readonly warnAtMs: number | null;
+}
 
-export const OUTCOMES = [
-  'done',
-  /** The job threw. */
-  'failed',
-  /** The one before was still running. */
-  'skipped',
-  /** Nobody was there to run it in time. */
-  'missed',
-  /** Its process, its node or its connection to the others was lost while it ran. */
-  'died',
-  /** It was told to end, since the next tick came. */
-  'replaced',
-] as const;
+export const OUTCOMES = ['done', 'failed', 'skipped', 'missed', 'died', 'replaced'] as const;
 
+/** How a tick ended. docs/cron.md explains each outcome. */
 export type Outcome = (typeof OUTCOMES)[number];
 
-/** What became of a tick. */
 export interface Past extends Tick {
   readonly outcome: Outcome;
-  /** Where it ran; null: nowhere. */
+  /** `node` and `startedMs` are null if the tick did not run. */
   readonly node: string | null;
   readonly startedMs: number | null;
   readonly endedMs: number;
-  /** What was thrown. */
   readonly error: string | null;
 }
 
 export interface ScheduleRecord extends Timing {
   readonly name: string;
   readonly plan: Plan;
-  /** So long after their instants all ticks begin: drawn once, up to `jitterMs`. */
+  /** The delay of all ticks, up to `jitterMs`. */
   readonly delayMs: number;
-  /** What was planned up to there is given out, or never will be. */
+  /** No tick up to this instant becomes due again. It never decreases, which is why a tick runs at most once. */
   readonly decidedMs: number;
   readonly isPaused: boolean;
-  /** When `isPaused` was set. */
-  readonly pausedMs?: number;
-  /** Grows with every change, also over a loss of the record: the time of the last one, about. */
-  readonly version: number;
-  /** When its last job was begun, or else it was made: a record that has fallen back to an older state shows here. */
-  readonly begunMs?: number;
-  /** Whose turn is next comes first. */
   readonly due: readonly Tick[];
   readonly running: readonly Run[];
-  /** The newest come last. */
+  /** Oldest first. */
   readonly past: readonly Past[];
 }
 
-/** Whatever is later has been missed. */
+/** A tick that is later than this is missed. */
 export const LATE_MS: number = 60_000;
-/** More are not made up for, and not queued. */
+/** How long a job has to end after its signal aborted. */
+export const GRACE_MS: number = 10_000;
 export const DUE_MAX = 100;
-/** Where runs may overlap: each change of the record goes through all of them. */
 export const RUNNING_MAX = 256;
 const PAST_MAX = 20;
-const BY_HAND = ' by hand';
-/** A tick is decided on within milliseconds. */
+const MANUAL_SUFFIX = ' by hand';
+/** A tick is normally decided within milliseconds. A longer delay indicates an outage. */
 const OUTAGE_MS = 1000;
+/** A run counts as stuck when it reaches the next tick, but within these bounds. */
+const STUCK_MS = { min: 10_000, max: 3_600_000 };
 
-/**
- * The plan that was given last holds. When it has other times, what was planned before and not given out is no more.
- */
-export function agreeOn(
+/** Creates the record or replaces its plan. New times apply from now on. `random` is between 0 and 1. */
+export function applyPlan(
   record: ScheduleRecord | null,
   name: string,
   plan: Plan,
   nowMs: number,
-  draw: number,
+  random: number,
 ): ScheduleRecord {
-  // by a clock that is behind, ticks that both plans have would be given out again
-  const decidedMs = Math.max(record?.decidedMs ?? nowMs, nowMs);
-  const fresh = { name, plan, sinceMs: nowMs, delayMs: Math.floor(draw * plan.jitterMs), decidedMs };
-  if (record === null)
-    return { ...fresh, isPaused: false, pausedMs: nowMs, version: 0, begunMs: nowMs, due: [], running: [], past: [] };
-  const hasSameTimes = plan.when === record.plan.when && plan.timeZone === record.plan.timeZone;
-  return hasSameTimes ? { ...record, plan, delayMs: fresh.delayMs } : { ...record, ...fresh };
+  const delayMs = Math.floor(random * plan.jitterMs);
+  if (plan.when === record?.plan.when && plan.timeZone === record.plan.timeZone) return { ...record, plan, delayMs };
+  // A date that has passed without running is a late tick, to which the option `missed` applies.
+  const fromMs = Math.min(nowMs, (dateOf(plan.when) ?? Infinity) - 1);
+  const decidedMs = Math.max(record?.decidedMs ?? fromMs, fromMs);
+  return { name, isPaused: false, due: [], running: [], past: [], ...record, plan, sinceMs: nowMs, delayMs, decidedMs };
 }
 
-/** When this record is to be looked at again: the next tick, with its delay. Null: it never ticks again. */
-export function nextLookMs(record: ScheduleRecord): number | null {
+/** Returns when the next tick becomes due, or null if the schedule is paused or has no more ticks. */
+export function nextTickMs(record: ScheduleRecord): number | null {
   const next = record.isPaused ? null : tickAfter(record, record.decidedMs);
   return next === null ? null : next + record.delayMs;
 }
 
-/** Everything that was planned until now is due, or never will be. */
+/** Returns the time from which `advance` changes the record. */
+export function nextAdvanceMs(record: ScheduleRecord): number {
+  if (canTake(record)) return -Infinity;
+  return Math.min(nextTickMs(record) ?? Infinity, ...record.running.map(({ warnAtMs }) => warnAtMs ?? Infinity));
+}
+
+/** Marks stuck runs as reported, decides on the ticks until now, and claims one of them if possible. */
+export function advance(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
+  const isStuck = ({ warnAtMs }: Run): boolean => warnAtMs !== null && warnAtMs <= nowMs;
+  const running = record.running.map((run) => (isStuck(run) ? { ...run, warnAtMs: null } : run));
+  return take(decide(record.running.some(isStuck) ? { ...record, running } : record, nowMs), claim, nowMs);
+}
+
+/** Makes each tick until now due, missed or skipped. */
 export function decide(record: ScheduleRecord, nowMs: number): ScheduleRecord {
-  if (record.isPaused) return record;
   const toMs = nowMs - record.delayMs;
-  const instants = newestTicks(record, record.decidedMs, toMs, DUE_MAX);
+  const instants = record.isPaused ? [] : newestTicks(record, record.decidedMs, toMs, DUE_MAX);
   const decidedMs = instants.at(-1);
   if (decidedMs === undefined) return record;
   const ticks = instants.map((plannedMs) => tickOf(record.name, plannedMs));
-  const isLate = ({ plannedMs }: Tick): boolean => plannedMs < toMs - LATE_MS;
-  const late = ticks.filter(isLate);
-  const onTime = ticks.filter((tick) => !isLate(tick));
+  const late = ticks.filter(({ plannedMs }) => plannedMs < toMs - LATE_MS);
+  const onTime = ticks.slice(late.length);
   const { missed } = record.plan;
-  // one run makes up for all, also one that comes in time
-  const madeUpFor = missed === 'all' ? late : missed === 'once' && onTime.length === 0 ? late.slice(-1) : [];
-  const lost = late.filter((tick) => !madeUpFor.includes(tick));
-  // when nobody could decide for a while, nobody could begin what was due either
+  // With `once`, a tick that is on time already makes up for the late ones.
+  const caughtUp = missed === 'all' ? late : missed === 'once' && onTime.length === 0 ? late.slice(-1) : [];
+  const lost = late.slice(0, late.length - caughtUp.length);
+  // During an outage, due ticks could not start either, so they do not count as overlapping.
   const dueMax = toMs - (instants[0] as number) > OUTAGE_MS ? DUE_MAX : 1;
-  const isFree = record.running.every((run) => run.isPending === true) && record.due.length < dueMax;
-  const before = { ...record, decidedMs, due: [...record.due, ...madeUpFor] };
-  const decided = withPast(before, lost.map(notRun('missed', nowMs)));
-  return onTime.reduce((next, tick) => admit(next, tick, isFree, nowMs), decided);
+  const isIdle = record.running.every((run) => run.isPending) && record.due.length < dueMax;
+  const decided = withPast({ ...record, decidedMs, due: [...record.due, ...caughtUp] }, notRun(lost, 'missed', nowMs));
+  return onTime.reduce((next, tick) => admit(next, tick, isIdle, nowMs), decided);
 }
 
-/** `isFree`: no job ran when it came. Several that come late together have not been in each other's way. */
-function admit(record: ScheduleRecord, tick: Tick, isFree: boolean, nowMs: number): ScheduleRecord {
-  const { plan, due, running } = record;
-  if (isFree || ((plan.overlap === 'allow' || plan.overlap === 'queue') && due.length < DUE_MAX))
+/** Applies the option `overlap` to one tick. */
+function admit(record: ScheduleRecord, tick: Tick, isIdle: boolean, nowMs: number): ScheduleRecord {
+  const { plan, due } = record;
+  if (isIdle || ((plan.overlap === 'allow' || plan.overlap === 'queue') && due.length < DUE_MAX))
     return { ...record, due: [...due, tick] };
-  if (plan.overlap !== 'replace') return withPast(record, [notRun('skipped', nowMs)(tick)]);
-  const told = running.map((run) => ({ ...run, isReplaced: true }));
-  return withPast({ ...record, due: [tick], running: told }, due.map(notRun('skipped', nowMs)));
+  if (plan.overlap !== 'replace') return withPast(record, notRun([tick], 'skipped', nowMs));
+  const running = record.running.map((run) => ({ ...run, isReplaced: true }));
+  return withPast({ ...record, due: [tick], running }, notRun(due, 'skipped', nowMs));
 }
 
-/** Can somebody take a tick? */
-export function isOpen(record: ScheduleRecord): boolean {
+export function canTake(record: ScheduleRecord): boolean {
   return nextDue(record) !== undefined && record.running.length < (record.plan.overlap === 'allow' ? RUNNING_MAX : 1);
 }
 
-/** In a pause only what was asked for by hand; the others wait for its end. */
+/** Only manual runs start while the schedule is paused. */
 function nextDue({ due, isPaused }: ScheduleRecord): Tick | undefined {
-  return due.find(({ id }) => !isPaused || id.endsWith(BY_HAND));
-}
-
-/** That instance runs what is due next; the same record when there is nothing to run, or it was done before. */
-export function take(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
-  const next = nextDue(record);
-  if (next === undefined || !isOpen(record) || runOf(record, who) !== undefined) return record;
-  const due = record.due.filter((tick) => tick !== next);
-  const { runner, claim } = who;
-  const lock = record.plan.overlap === 'allow' ? next.id : record.name;
-  const run: Run = { ...next, attempt: next.attempt + 1, runner, claim, lock, startedMs: nowMs, isReplaced: false };
-  return { ...record, due, running: [...record.running, { ...run, isPending: true }] };
-}
-
-/** Its job is about to be called. */
-export function begin(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
-  const taken = runOf(record, who);
-  if (taken?.isPending !== true) return record;
-  const running = record.running.map((run) => (run === taken ? { ...run, isPending: false } : run));
-  return { ...record, running, begunMs: Math.max((record.begunMs ?? 0) + 1, nowMs) };
-}
-
-/** Its runner is lost; or, with an `error`, only the process of the job has failed. */
-export function bury(record: ScheduleRecord, who: Claim, nowMs: number, error: string | null): ScheduleRecord {
-  if (runOf(record, who)?.isPending === true) return giveBack(record, who, nowMs);
-  return end(record, who, error === null ? 'died' : 'failed', error, nowMs);
+  return due.find(({ id }) => !isPaused || id.endsWith(MANUAL_SUFFIX));
 }
 
 export function runOf({ running }: ScheduleRecord, { runner, claim }: Claim): Run | undefined {
   return running.find((run) => run.claim === claim && samePid(run.runner, runner));
 }
 
-/** A run that has ended; the same record when others have taken it for dead. */
+/** Claims the next due tick. */
+export function take(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
+  const tick = nextDue(record);
+  if (tick === undefined || !canTake(record) || runOf(record, claim) !== undefined) return record;
+  const lock = record.plan.overlap === 'allow' ? tick.id : record.name;
+  const state = { lock, startedMs: nowMs, isPending: true, isReplaced: false, warnAtMs: null };
+  const run: Run = { ...tick, attempt: tick.attempt + 1, ...claim, ...state };
+  return { ...record, due: record.due.filter((other) => other !== tick), running: [...record.running, run] };
+}
+
+/** Records that the job is about to be called. */
+export function begin(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
+  const run = runOf(record, claim);
+  if (run?.isPending !== true) return record;
+  const { timeoutMs } = record.plan;
+  const untilNextMs = Math.min((nextTickMs(record) ?? Infinity) - nowMs, STUCK_MS.max);
+  // A run with a timeout is stuck only if it blocks its thread, so that the timeout cannot end it.
+  const warnAtMs = nowMs + (timeoutMs === null ? Math.max(untilNextMs, STUCK_MS.min) : timeoutMs + 2 * GRACE_MS);
+  const begun = { ...run, isPending: false, warnAtMs };
+  return { ...record, running: record.running.map((other) => (other === run ? begun : other)) };
+}
+
+/** Moves a run to the history, unless another instance has already declared it dead. */
 export function end(
   record: ScheduleRecord,
-  who: Claim,
+  claim: Claim,
   outcome: Outcome,
   error: string | null,
   nowMs: number,
 ): ScheduleRecord {
-  const ended = runOf(record, who);
-  if (ended === undefined) return record;
-  const { id, plannedMs, attempt, runner, startedMs } = ended;
-  const tick = { id, plannedMs, attempt };
-  const past: Past = { ...tick, outcome, node: runner.node, startedMs, endedMs: nowMs, error };
-  const next = withPast({ ...record, running: record.running.filter((one) => one !== ended) }, [past]);
+  const run = runOf(record, claim);
+  if (run === undefined) return record;
+  const past = { ...asTick(run), outcome, node: run.runner.node, startedMs: run.startedMs, endedMs: nowMs, error };
+  const next = withPast({ ...record, running: record.running.filter((other) => other !== run) }, [past]);
   if (outcome !== 'died') return next;
-  if (record.plan.onDeath === 'again' && !ended.isReplaced) return { ...next, due: [tick, ...next.due] };
-  return admitSkipped(next, Math.max(plannedMs, nowMs - LATE_MS));
+  if (record.plan.onDeath === 'again' && !run.isReplaced) return { ...next, due: [asTick(run), ...next.due] };
+  // The latest tick may have been skipped for this run when the run was already dead. Run it if it is not late.
+  const skipped = next.past.findLast((tick) => tick.outcome === 'skipped');
+  if (skipped === undefined || skipped.plannedMs < Math.max(run.plannedMs, nowMs - LATE_MS)) return next;
+  if (next.due.length > 0) return next;
+  return { ...next, past: next.past.filter((tick) => tick !== skipped), due: [asTick(skipped)] };
 }
 
-/** What was taken and not begun is due again, unless the next tick has replaced it. */
-export function giveBack(record: ScheduleRecord, who: Claim, nowMs: number): ScheduleRecord {
-  const taken = runOf(record, who);
-  if (taken === undefined) return record;
-  if (taken.isReplaced) return end(record, who, 'replaced', null, nowMs);
-  const { id, plannedMs, attempt } = taken;
-  const running = record.running.filter((one) => one !== taken);
-  return { ...record, running, due: [{ id, plannedMs, attempt: attempt - 1 }, ...record.due] };
+/** Makes a tick due again whose job was not called, unless a later tick has replaced it. */
+export function giveBack(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
+  const run = runOf(record, claim);
+  if (run === undefined) return record;
+  if (run.isReplaced) return end(record, claim, 'replaced', null, nowMs);
+  const running = record.running.filter((other) => other !== run);
+  return { ...record, running, due: [{ ...asTick(run), attempt: run.attempt - 1 }, ...record.due] };
 }
 
-/** What was skipped a moment ago for a run that turns out to have been dead; none that was planned before `sinceMs`. */
-function admitSkipped(record: ScheduleRecord, sinceMs: number): ScheduleRecord {
-  const skipped = record.past.findLast(({ outcome }) => outcome === 'skipped');
-  if (skipped === undefined || skipped.plannedMs < sinceMs || record.due.length > 0) return record;
-  const { id, plannedMs, attempt } = skipped;
-  return { ...record, past: record.past.filter((one) => one !== skipped), due: [{ id, plannedMs, attempt }] };
+/** The tick of a `cron.run` call at that time. */
+export function manualTick(name: string, nowMs: number): Tick {
+  const tick = tickOf(name, nowMs);
+  return { ...tick, id: tick.id + MANUAL_SUFFIX };
 }
 
-/** The run that was asked for at that moment. */
-export function idByHand(name: string, nowMs: number): string {
-  return tickOf(name, nowMs).id + BY_HAND;
-}
-
-/** One run more, now, whatever the plan says; the same record when it was done before, or too many wait. */
-export function runNow(record: ScheduleRecord, nowMs: number): ScheduleRecord {
-  const byHand = { ...tickOf(record.name, nowMs), id: idByHand(record.name, nowMs) };
-  if (hasTick(record, byHand.id) || record.due.length >= DUE_MAX) return record;
-  return { ...record, due: [...record.due, byHand] };
+/** Adds a tick regardless of the plan, unless the queue is full. */
+export function enqueue(record: ScheduleRecord, tick: Tick): ScheduleRecord {
+  return hasTick(record, tick.id) || record.due.length >= DUE_MAX ? record : { ...record, due: [...record.due, tick] };
 }
 
 export function hasTick({ due, running, past }: ScheduleRecord, id: string): boolean {
-  return [...due, ...running, ...past].some((one) => one.id === id);
+  return [...due, ...running, ...past].some((tick) => tick.id === id);
 }
 
-/** What would have begun while it is paused never was. What was missed before is still made up for. */
-export function pauseOrResume(record: ScheduleRecord, isPaused: boolean, nowMs: number): ScheduleRecord {
+/** Ticks during a pause are dropped without counting as missed. Ticks that were missed before it still catch up. */
+export function setPaused(record: ScheduleRecord, isPaused: boolean, nowMs: number): ScheduleRecord {
   if (record.isPaused === isPaused) return record;
-  const set = { isPaused, pausedMs: Math.max((record.pausedMs ?? 0) + 1, nowMs) };
-  if (isPaused) return { ...(record.plan.missed === 'skip' ? record : decide(record, nowMs)), ...set };
-  return { ...record, ...set, decidedMs: Math.max(record.decidedMs, nowMs - record.delayMs) };
+  if (isPaused) return { ...(record.plan.missed === 'skip' ? record : decide(record, nowMs)), isPaused };
+  return { ...record, isPaused, decidedMs: Math.max(record.decidedMs, nowMs - record.delayMs) };
 }
 
-/**
- * What was left when most members lost their memory may have been changed since, and yet know of fewer runs, or not of
- * a pause: so the one with the later run counts, with the later word on the pause.
- */
-export function newerOf(one: ScheduleRecord | null, other: ScheduleRecord | null): ScheduleRecord | null {
-  if (one === null || other === null) return one ?? other;
-  const lead = (field: 'begunMs' | 'pausedMs' | 'version'): number => (other[field] ?? 0) - (one[field] ?? 0);
-  const isOther = (lead('begunMs') || lead('pausedMs') || lead('version')) > 0;
-  const [newer, { isPaused, pausedMs = 0 }] = isOther ? [other, one] : [one, other];
-  return pausedMs > (newer.pausedMs ?? 0) ? pauseOrResume(newer, isPaused, pausedMs) : newer;
-}
-
-/** The first tick that a change has found missed, if they were too many for the record to tell of it. */
-export function firstDropped(before: ScheduleRecord | null, after: ScheduleRecord | null): Tick | null {
-  if (before === null || before.isPaused || before.sinceMs !== after?.sinceMs) return null;
-  const firstMs = after.decidedMs > before.decidedMs ? tickAfter(before, before.decidedMs) : null;
-  const first = firstMs === null || firstMs > after.decidedMs - LATE_MS ? null : tickOf(before.name, firstMs);
-  return first === null || hasTick(after, first.id) ? null : first;
-}
-
-function tickOf(name: string, plannedMs: number): Tick {
+export function tickOf(name: string, plannedMs: number): Tick {
   return { id: `${name} ${new Date(plannedMs).toISOString()}`, plannedMs, attempt: 0 };
 }
 
-function notRun(outcome: Outcome, endedMs: number): (tick: Tick) => Past {
-  return (tick) => ({ ...tick, outcome, node: null, startedMs: null, endedMs, error: null });
+function asTick({ id, plannedMs, attempt }: Tick): Tick {
+  return { id, plannedMs, attempt };
+}
+
+function notRun(ticks: readonly Tick[], outcome: Outcome, endedMs: number): Past[] {
+  return ticks.map((tick) => ({ ...tick, outcome, node: null, startedMs: null, endedMs, error: null }));
 }
 
 function withPast(record: ScheduleRecord, past: readonly Past[]): ScheduleRecord {
-  return past.length === 0 ? record : { ...record, past: [...record.past, ...past].slice(-PAST_MAX) };
+  return { ...record, past: [...record.past, ...past].slice(-PAST_MAX) };
 }

@@ -1,141 +1,151 @@
-/**
- * Where the record of a schedule lies, and how it is changed. The cluster's register decides; a copy in a bucket that
- * outlives the cluster (`keptIn`) only follows it, and is looked at by instances that begin, and before each job.
- */
-import { hasCode, isTagged, type Atom, type Self } from '../../../runtime/index.ts';
-import { innerOf, nameAtom, tuple2, tuple3 } from '../../../runtime/internal.ts';
-import { StoreError, unlessUnreadable } from '../../errors.ts';
-import { LOCK_BUCKET } from '../../locks/messages.ts';
-import { untilKnown } from '../../server/until-known.ts';
-import { kv } from '../../keys/kv.ts';
-import { castTo, CLUSTER } from '../../server/cast.ts';
-import { DUE_MAX, firstDropped, newerOf, type Past, type Plan, type ScheduleRecord, type Tick } from './record.ts';
-import { readRecord } from './read-record.ts';
+/** Reads, changes and watches the register of a schedule. */
+import { isPid } from '../../../runtime/index.ts';
+import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
+import { KEEP, registerKey, type RegisterKey, type Versioned } from '../../backends/registers.ts';
+import { isCount, isFlag, isText, listOf, object, orNull, type Shape } from '../../server/shape.ts';
+import { log } from '../log-messages.ts';
+import { retryUntilAvailable } from '../retry.ts';
+import { registersAt } from '../service/remote-registers.ts';
+import { CHOICES, isDelay, isInterval } from './options.ts';
+import { hasTick, LATE_MS, OUTCOMES, RUNNING_MAX, runOf, tickOf, type Plan, type ScheduleRecord } from './record.ts';
+import { findSyntaxError, tickAfter } from './ticks.ts';
 
-export const SCHEDULE: Atom = nameAtom('$schedule');
-/** So long a run waits for the copy, before another instance may try. */
-export const COPY_MS = 3000;
-const RUN: Atom = nameAtom('$run');
+/** Change hints can be lost, the clock can be set, and timers do not advance while the machine sleeps. */
+export const POLL_MS = 5000;
 
-export function recordKeyOf(name: string): unknown {
-  return tuple2(SCHEDULE, name);
+export type Step = (record: ScheduleRecord, nowMs: number) => ScheduleRecord;
+
+export function recordKeyOf(name: string): RegisterKey {
+  return registerKey('cron', '$cron', 'schedule', name);
 }
 
-export function lockKeyOf(name: string, lock: string): unknown {
-  return tuple3(RUN, name, lock);
-}
+/** Its operations wait for a quorum until the signal aborts, and resolve to null if the schedule does not exist. */
+export class ScheduleRegister {
+  readonly at: Scheduler;
+  readonly name: string;
+  readonly #key: RegisterKey;
+  readonly #signal: AbortSignal | undefined;
+  #hasChanged = false;
+  #endWait: (() => void) | null = null;
 
-/** Is it the lock of a run, not one of a program? */
-export function isLockOfRun(lockKey: unknown): boolean {
-  return isTagged(lockKey, RUN, 3);
-}
+  constructor(at: Scheduler, name: string, signal?: AbortSignal) {
+    this.at = at;
+    this.name = name;
+    this.#key = recordKeyOf(name);
+    this.#signal = signal;
+  }
 
-/**
- * Gets null where there is no record, or no longer, and the time of this attempt: it may have waited for a quorum. Must
- * give the same when it was done before.
- */
-export type Step = (record: ScheduleRecord | null, nowMs: number) => ScheduleRecord | null;
+  async read(): Promise<ScheduleRecord | null> {
+    this.#hasChanged = false;
+    const stored = await retryUntilAvailable(this.at, this.#signal, () => registersAt(this.at).read(this.#key));
+    return parseRecord(stored?.value);
+  }
 
-/**
- * Changes the record, waits for a quorum if it has to, and tells the log what became of ticks that did not run well.
- */
-export async function changeRecord(self: Self, name: string, step: Step): Promise<ScheduleRecord | null> {
-  let news: readonly Line[] = [];
-  const { env } = innerOf(self).scheduler;
-  let wasDamaged = false;
-  const change = (found: unknown): ScheduleRecord | null => {
-    const before = readRecord(found);
-    wasDamaged ||= before !== found;
-    const nowMs = env.systemTime();
-    const after = step(before, nowMs);
-    // what comes back from a copy was told in its time
-    const known = new Set((before ?? after)?.past);
-    news = linesOf(after?.past.filter((one) => !known.has(one)) ?? [], firstDropped(before, after));
-    return after === null || after === before ? after : { ...after, version: Math.max(after.version + 1, nowMs) };
-  };
-  const options = { bucket: LOCK_BUCKET, noQuorum: 'retry', signal: self.signal } as const;
-  const record = await untilKnown(() => kv.update<ScheduleRecord>(recordKeyOf(name), change, options));
-  const lines = [...(wasDamaged ? [damagedLine(name)] : []), ...news];
-  for (const { level, text } of lines) castTo(self, CLUSTER, { kind: 'said', code: `schedule_${level}`, text });
-  return record;
-}
+  update(step: Step): Promise<ScheduleRecord | null> {
+    return this.upsert((record, nowMs) => record && step(record, nowMs));
+  }
 
-/** Makes the copy as new as that, if there is to be one. Resolves to it, or to why it could not. */
-export async function keepCopy(
-  { signal }: Self,
-  record: ScheduleRecord | null,
-  timeoutMs: number = COPY_MS,
-): Promise<ScheduleRecord | StoreError | null> {
-  const bucket = record?.plan.keptIn;
-  if (record === null || bucket === undefined) return null;
-  const options = { bucket, noQuorum: 'retry', signal, timeoutMs } as const;
-  const write = (): Promise<ScheduleRecord | null> =>
-    kv.update<ScheduleRecord>(recordKeyOf(record.name), (copy) => newerOf(readRecord(copy), record), options);
-  try {
-    return await (timeoutMs === Infinity ? untilKnown(write) : write());
-  } catch (error) {
-    if (error instanceof StoreError) return error;
-    throw error;
+  /** The step gets the time of each attempt, because waiting for a quorum can take long. */
+  async upsert(
+    step: (record: ScheduleRecord | null, nowMs: number) => ScheduleRecord | null,
+  ): Promise<ScheduleRecord | null> {
+    const { at, name } = this;
+    let report = (): void => undefined;
+    const change = (stored: Versioned | null, isUncertain: boolean): unknown => {
+      const before = parseRecord(stored?.value);
+      const after = step(before, at.env.systemTime());
+      report = () => {
+        if (before !== null && after !== null) logChanges(at, before, after);
+        else if (stored !== null && after !== null) log(at, { code: 'cron_record_reset', name });
+      };
+      // Only a write prevents an earlier attempt with an unknown outcome from taking effect later.
+      return after === null || (after === before && !isUncertain) ? KEEP : after;
+    };
+    const { current, isWritten } = await retryUntilAvailable(at, this.#signal, (isUncertain) =>
+      registersAt(at).change(this.#key, (stored) => change(stored, isUncertain)),
+    );
+    if (isWritten) report();
+    return parseRecord(current?.value);
+  }
+
+  /** Makes `waitForChange` react to writes and to the signal, until the returned function is called. */
+  watch(): () => void {
+    const wake = (): void => this.wake();
+    const ends = [registersAt(this.at).onChange(this.#key, wake), onAbort(this.#signal, wake)];
+    return () => ends.forEach((end) => end());
+  }
+
+  wake(): void {
+    this.#hasChanged = true;
+    this.#endWait?.();
+  }
+
+  /** Resolves to true as soon as the register may have changed since the last `read`, or to false at the timeout. */
+  async waitForChange(timeoutMs: number): Promise<boolean> {
+    if (this.#hasChanged) return true;
+    return new Promise((resolve) => {
+      const timer = this.at.env.setTimer(timeoutMs, () => resolve(false), true);
+      this.#endWait = () => (timer.cancel(), resolve(true));
+    });
   }
 }
 
-export async function findCopy(
-  { signal }: Self,
-  name: string,
-  { keptIn: bucket }: Plan,
-): Promise<ScheduleRecord | null> {
-  if (bucket === undefined) return null;
-  return readRecord(await kv.get(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }));
+/** Only the instance that wrote a change logs it, so each event appears once in the cluster. */
+function logChanges(at: Scheduler, before: ScheduleRecord, after: ScheduleRecord): void {
+  const { name } = after;
+  for (const run of before.running)
+    if (run.warnAtMs !== null && runOf(after, run)?.warnAtMs === null) {
+      const since = new Date(run.startedMs).toISOString();
+      log(at, { code: 'cron_job_stuck', name, tick: run.id, runner: run.runner.node, since });
+    }
+  const added = after.past.filter((tick) => !before.past.includes(tick));
+  for (const { id, outcome, node } of added)
+    if (outcome === 'died') log(at, { code: 'cron_run_died', name, tick: id, runner: node as string });
+  const missed = added.filter(({ outcome }) => outcome === 'missed');
+  const first = firstUnrecorded(before, after) ?? missed[0]?.id;
+  if (first !== undefined) log(at, { code: 'cron_ticks_missed', name, first, last: missed.at(-1)?.id ?? null });
 }
 
-export function getRecord(key: unknown): Promise<ScheduleRecord | null> {
-  return kv.get(key, { bucket: LOCK_BUCKET }).then(readRecord, unlessUnreadable);
+/** Returns the first tick that a change has missed, if there were too many for the record to contain it. */
+function firstUnrecorded(before: ScheduleRecord, after: ScheduleRecord): string | null {
+  if (before.isPaused || before.sinceMs !== after.sinceMs || after.decidedMs === before.decidedMs) return null;
+  const firstMs = tickAfter(before, before.decidedMs);
+  if (firstMs === null || firstMs > after.decidedMs - LATE_MS) return null;
+  const { id } = tickOf(before.name, firstMs);
+  return hasTick(after, id) ? null : id;
 }
 
-/** With its copy. Resolves to whether there was one. */
-export async function removeRecord(name: string, keptIn: string | undefined): Promise<boolean> {
-  const key = recordKeyOf(name);
-  const bucket = keptIn ?? (await getRecord(key))?.plan.keptIn;
-  const wasKept = bucket !== undefined && (await kv.delete(key, { bucket }));
-  return (await kv.delete(key, { bucket: LOCK_BUCKET })) || wasKept;
-}
+/** The parser of expressions supports years up to 9999. */
+const isInstant: Shape = (value) => typeof value === 'number' && Math.abs(value) <= Date.UTC(9999, 0);
+const oneOf = (choices: readonly unknown[]): Shape => choices.includes.bind(choices);
 
-/** One that nobody keeps up any more must not be believed later. */
-export async function dropCopy({ signal }: Self, name: string, bucket: string): Promise<void> {
-  await kv.delete(recordKeyOf(name), { bucket, noQuorum: 'retry', signal }).catch(unlessOfStore);
-}
+const hasPlanFields = object({
+  when: (value) => isText(value) || isInterval(value),
+  timeZone: isText,
+  missed: oneOf(CHOICES.missed),
+  overlap: oneOf(CHOICES.overlap),
+  onDeath: oneOf(CHOICES.onDeath),
+  jitterMs: isDelay,
+  timeoutMs: orNull(isDelay),
+});
 
-/** For work that others do when the store of this node has ended, or that waits for a record that can be read. */
-export function unlessOfStore(error: unknown): void {
-  if (!(error instanceof StoreError) && !hasCode(error, 'bad_frame')) throw error;
-}
+const TICK = { id: isText, plannedMs: isInstant, attempt: isCount };
+const RUN = { runner: isPid, claim: isCount, lock: isText, isPending: isFlag, isReplaced: isFlag };
+const PAST = { outcome: oneOf(OUTCOMES), node: orNull(isText), endedMs: isInstant, error: orNull(isText) };
 
-interface Line {
-  readonly level: 'info' | 'error';
-  readonly text: string;
-}
+const isRecord = object({
+  name: isText,
+  plan: (plan) => hasPlanFields(plan) && findSyntaxError(plan as Plan) === null,
+  sinceMs: isInstant,
+  delayMs: isDelay,
+  decidedMs: isInstant,
+  isPaused: isFlag,
+  due: listOf(object(TICK)),
+  running: listOf(object({ ...TICK, ...RUN, startedMs: isInstant, warnAtMs: orNull(isInstant) }), RUNNING_MAX),
+  past: listOf(object({ ...TICK, ...PAST, startedMs: orNull(isInstant) })),
+});
 
-function damagedLine(name: string): Line {
-  return { level: 'error', text: `schedule ${name} has lost its past: somebody wrote something else in its place` };
-}
-
-function linesOf(news: readonly Past[], dropped: Tick | null): Line[] {
-  const missed = news.filter(({ outcome }) => outcome === 'missed');
-  const lines = news.flatMap(({ id, outcome, node, error }): Line[] => {
-    if (outcome === 'skipped') return [{ level: 'info', text: `${id}: skipped, since the run before still goes on` }];
-    if (outcome === 'died')
-      return [
-        {
-          level: 'error',
-          text: `${id} had not ended on ${node ?? ''}: ${error ?? 'that node ended, or no quorum heard it for too long'}`,
-        },
-      ];
-    return [];
-  });
-  const first = dropped ?? missed[0];
-  if (first === undefined) return lines;
-  const last = missed.at(-1);
-  const count = dropped === null ? `${missed.length - 1} more` : 'all after it';
-  const more = first === last ? '' : `, and ${count} ${last ? `up to ${last.id}` : `but the last ${DUE_MAX} at most`}`;
-  return [...lines, { level: 'error', text: `${first.id}: missed${more}, since nobody was there to run it in time` }];
+/** Any node can write to the register, so a malformed value is possible. It is treated as a missing record. */
+export function parseRecord(value: unknown): ScheduleRecord | null {
+  return isRecord(value) ? (value as ScheduleRecord) : null;
 }

@@ -1,19 +1,18 @@
-/** A schedule as people look at it. */
-import type { Outcome, Past, ScheduleRecord, Tick } from './record.ts';
-import { nextLookMs } from './record.ts';
+/** The public view of a schedule's record. */
+import { nextTickMs, type Outcome, type Past, type ScheduleRecord } from './record.ts';
 
 export interface ScheduleStatus {
   readonly name: string;
-  /** The expression of cron, or the milliseconds from tick to tick. */
+  /** The cron expression, the interval in milliseconds, or the date as an ISO string. */
   readonly when: string | number;
   readonly timeZone: string;
   readonly isPaused: boolean;
-  /** Null: it is paused, or never comes again. */
+  /** Null if the schedule is paused or has no more ticks. */
   readonly next: Date | null;
-  /** Ticks that wait for their turn. */
+  /** The ticks that are waiting to start. */
   readonly due: readonly string[];
   readonly running: readonly RunningTick[];
-  /** What became of the last twenty, the newest last. */
+  /** The last 20 ticks, oldest first. */
   readonly past: readonly PastTick[];
 }
 
@@ -27,43 +26,28 @@ export interface RunningTick {
 export interface PastTick {
   readonly tick: string;
   readonly outcome: Outcome;
-  /** Null: it did not run. */
+  /** Null if the tick did not run. */
   readonly node: string | null;
   readonly attempt: number;
   readonly startedAt: Date | null;
   readonly endedAt: Date;
-  /** What the job threw. */
+  /** The message of the error that the job threw. */
   readonly error: string | null;
 }
 
-/** An instance with its hands free begins a run within a second. */
-export const UNTAKEN_MS = 10_000;
-
-export function explainUntaken(name: string): string {
-  return `no instance seems to have started schedule ${name}; start one, or forget it by cron.remove`;
-}
-
 export function statusOf(record: ScheduleRecord): ScheduleStatus {
-  const { name, plan, isPaused, due, running, past } = record;
-  const next = nextLookMs(record);
-  return {
-    name,
-    when: plan.when,
-    timeZone: plan.timeZone,
-    isPaused,
-    next: next === null ? null : new Date(next),
-    due: due.map(({ id }) => id),
-    running: running.map((run) => ({ ...named(run), node: run.runner.node, startedAt: new Date(run.startedMs) })),
-    past: past.map(pastTickOf),
-  };
+  const { name, plan, isPaused } = record;
+  const nextMs = nextTickMs(record);
+  const next = nextMs === null ? null : new Date(nextMs);
+  const due = record.due.map(({ id }) => id);
+  const running = record.running.map(({ id, attempt, runner, startedMs }) => {
+    return { tick: id, attempt, node: runner.node, startedAt: new Date(startedMs) };
+  });
+  const past = record.past.map(pastTickOf);
+  return { name, when: plan.when, timeZone: plan.timeZone, isPaused, next, due, running, past };
 }
 
-export function pastTickOf(past: Past): PastTick {
-  const { outcome, node, startedMs, endedMs, error } = past;
+export function pastTickOf({ id, attempt, outcome, node, startedMs, endedMs, error }: Past): PastTick {
   const startedAt = startedMs === null ? null : new Date(startedMs);
-  return { ...named(past), outcome, node, startedAt, endedAt: new Date(endedMs), error };
-}
-
-function named({ id, attempt }: Tick): { readonly tick: string; readonly attempt: number } {
-  return { tick: id, attempt };
+  return { tick: id, attempt, outcome, node, startedAt, endedAt: new Date(endedMs), error };
 }

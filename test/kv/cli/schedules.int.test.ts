@@ -1,4 +1,4 @@
-/** `quorate schedules`, asked from another program than the one that runs them. */
+/** `quorate schedules`, run from another OS process than the one that runs the jobs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
@@ -24,14 +24,14 @@ test('schedules are listed, run by hand, paused and resumed', async (context) =>
   const failed = await machine.run(['schedules', 'run', 'report']);
   assert.equal(failed.status, EXIT_CODES.refused.code);
   assert.match(failed.stderr, /report \S+ by hand failed: no database/);
-  assert.match((await machine.run(['schedules', 'run', 'reports'])).stderr, /there is no schedule reports/);
+  assert.match((await machine.run(['schedules', 'run', 'reports'])).stderr, /no schedule reports/);
   assert.match(
     (await machine.run(['schedules', 'stop', 'report'])).stderr,
     /schedules knows run, pause, resume, not stop/,
   );
 });
 
-test('names and errors are printed without the characters that a terminal obeys', async (context) => {
+test('names and errors are printed with terminal control characters escaped', async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   const name = 'a\u001B[2J\u009B\u202E\nb';
@@ -52,18 +52,15 @@ test('a schedule that no instance runs any more is shown as overdue', async (con
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   await node.type(`const job = cron('left', '@daily', () => undefined); await cron.resume('left'); 'runs'`, /runs/);
   assert.doesNotMatch((await machine.run(['schedules'])).stdout, /overdue/);
-  // as if that was days ago
+  // Move the record two days into the past.
   const earlier = `(record) => ({ ...record, sinceMs: record.sinceMs - 2e8, decidedMs: record.decidedMs - 2e8 })`;
   await node.type(
-    `await job.stop(); await kv.update(tuple(atom('$schedule'), 'left'), ${earlier}, { bucket: 'Paxtor' }); 'gone'`,
+    `await job.stop(); await kv.update(tuple(atom('$cron'), atom('schedule'), 'left'), ${earlier}, { bucket: 'Paxtor' }); 'gone'`,
     /gone/,
   );
-  assert.match(
-    (await machine.run(['schedules'])).stdout,
-    /overdue .*: no instance seems to have started schedule left/,
-  );
+  assert.match((await machine.run(['schedules'])).stdout, /overdue .*schedule left/);
   const run = machine.start(['schedules', 'run', 'left']);
   let said = '';
   run.child.stderr?.on('data', (text) => (said += String(text)));
-  await until(() => said.includes('no instance seems to have started'), 'the run to say why it waits', 60_000);
+  await until(() => said.includes('No instance'), 'the command to explain why it waits', 60_000);
 });

@@ -1,4 +1,4 @@
-/** Many who wait in `once`, as the requests that come while a service migrates. */
+/** Concurrent callers of `once`, such as the requests that arrive while a service migrates. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { once, withLock, type StoreError } from '../../../kv/index.ts';
@@ -10,7 +10,7 @@ const after = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 const slowly = (): Promise<string> => after(1000).then(() => 'done');
 const failsSlowly = (): Promise<never> => after(1000).then(() => Promise.reject(new Error('no database')));
 
-test('all have the result at once, and not one after the other', () =>
+test('all waiting callers get the result together', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const crowd = (): Promise<string[]> =>
       Promise.all(Array.from({ length: 200 }, () => once('x', slowly, { timeoutMs: 2000 }).catch(codeOf)));
@@ -18,7 +18,7 @@ test('all have the result at once, and not one after the other', () =>
     assert.deepEqual(new Set(results.flat()), new Set(['done']));
   }));
 
-test('each waits by its own time and signal, also the first', () =>
+test('each caller has its own timeout and signal', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     await cluster.node('n1').run(() => void once('x', slowly));
     await cluster.advance(200);
@@ -32,27 +32,27 @@ test('each waits by its own time and signal, also the first', () =>
   }));
 
 for (const [reason, result] of [
-  [Exit.kill, 'of the last'],
-  [Exit.normal, 'of the ended'],
+  [Exit.kill, 'last caller'],
+  [Exit.normal, 'signaled caller'],
 ] as const) {
-  test(`after one that waits has ended with ${reason.name} the work is that ${result}`, () =>
+  test(`after a waiting process gets the exit signal ${reason.name}, the ${result} runs its function`, () =>
     simulate({ nodes: 1 }, async (cluster) => {
       const done = await cluster.node('n1').run(async (self) => {
         once('x', failsSlowly).catch(codeOf);
         const waits = async (): Promise<void> => {
-          once('x', () => 'of the ended').catch(codeOf);
+          once('x', () => 'signaled caller').catch(codeOf);
           await after(500);
         };
         const pid = self.spawn(waits, { implicitSelf: true });
         await after(200);
         self.exit(pid, reason);
-        return once('x', () => 'of the last');
+        return once('x', () => 'last caller');
       });
       assert.equal(done, result);
     }));
 }
 
-test('who waits on a node that stops hears that', () =>
+test('waiting callers reject with stopped when their node stops', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     await cluster.node('n1').run(() => void once('x', () => after(60_000)).catch(codeOf));
     await cluster.advance(200);
@@ -64,7 +64,7 @@ test('who waits on a node that stops hears that', () =>
     assert.deepEqual(codes, new Array(50).fill('stopped'));
   }));
 
-test('one that has just got its lock is not ended by the beginning of a stop', () =>
+test('work under a lock can still call once while its node stops', () =>
   simulate({ nodes: 3, seeds: 5 }, async (cluster) => {
     const outcomes: string[] = [];
     const work = async (who: number): Promise<string> => {
@@ -81,7 +81,7 @@ test('one that has just got its lock is not ended by the beginning of a stop', (
     assert.deepEqual(outcomes, ['done', 'done', 'done']);
   }));
 
-test('who has little time left when the one before fails does the work', () =>
+test('a caller whose timeout is nearly over runs its function when the previous one fails', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const second = async (): Promise<string> => {
       await once('before', () => 1);
@@ -90,3 +90,36 @@ test('who has little time left when the one before fails does the work', () =>
     };
     assert.equal(await cluster.node('n1').run(second), 'done');
   }));
+
+test('all callers return the same result, whenever the first one is partitioned', async () => {
+  for (let cutMs = 900; cutMs <= 1300; cutMs += 25)
+    await simulate({ seed: 1, latencyMs: [10, 10] }, async (cluster) => {
+      const results: unknown[] = [];
+      const call = (name: string): Promise<unknown> =>
+        cluster
+          .node(name)
+          .run(() => void once('x', () => after(1000).then(() => name)).then((value) => results.push(value), codeOf));
+      await call('n1');
+      await cluster.advance(cutMs);
+      cluster.cut('n1');
+      await call('n2');
+      await cluster.advance(15_000);
+      cluster.heal();
+      await call('n1');
+      await call('n3');
+      await cluster.advance(15_000);
+      assert.ok(results.length >= 3, `partitioned at ${cutMs} ms`);
+      assert.equal(new Set(results).size, 1, `partitioned at ${cutMs} ms`);
+    });
+});
+
+test('a result that cannot be stored counts as done, and later callers get null', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await assert.rejects(
+        once('x', () => slowly),
+        { code: 'invalid_value', outcome: 'applied' },
+      );
+      assert.equal(await once('x', () => 'again'), null);
+    }),
+  ));

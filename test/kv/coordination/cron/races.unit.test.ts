@@ -1,15 +1,16 @@
-/** What happens to a schedule between two of its steps. Each is tried at many moments, since few of them hit. */
+/** Faults between two steps of a schedule. Most tests try many moments, because the window is short. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cron, type ScheduledRun } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { Exit, type Self } from '../../../../runtime/index.ts';
+import { logged } from './logged.ts';
 import { currentSelf } from '../../../../runtime/internal.ts';
 
 const never = (): Promise<never> => new Promise(() => undefined);
 const SLOW = { seed: 1, latencyMs: [20, 20] } as const;
 
-test('a plan that has waited for a quorum gives no tick out again', () =>
+test('a plan that waited for a quorum does not repeat a tick', () =>
   simulate({ seed: 1 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const ran: string[] = [];
@@ -25,7 +26,7 @@ test('a plan that has waited for a quorum gives no tick out again', () =>
     assert.deepEqual(ran, [...new Set(ran)]);
   }));
 
-test('it goes on although the lock is lost under which a failed run is buried', async () => {
+test('a schedule continues if the lock is lost while a crashed run is removed', async () => {
   for (let cutMs = 60; cutMs <= 160; cutMs += 20)
     await simulate(SLOW, async (cluster) => {
       const [n1, n2] = cluster.nodes;
@@ -37,14 +38,14 @@ test('it goes on although the lock is lost under which a failed run is buried', 
       await n1.run(() => void runs[0]?.spawnLink(() => Promise.reject(new Error('its task'))));
       await cluster.advance(cutMs);
       cluster.cut(n1);
-      await cluster.advance(1500);
+      await cluster.advance(6000);
       cluster.heal();
       await cluster.advance(20_000);
       assert.ok(runs.length > 1, `cut at ${cutMs} ms`);
     });
 });
 
-test('it goes on after a job that was ended by the signal normal', () =>
+test('a schedule continues after its job was ended by the exit signal normal', () =>
   simulate({ seed: 1 }, async (cluster) => {
     let runs = 0;
     const job = (): void => {
@@ -56,7 +57,7 @@ test('it goes on after a job that was ended by the signal normal', () =>
     assert.ok(runs > 1);
   }));
 
-test('a run that is replaced before it has begun does not begin', async () => {
+test('a run that is replaced before its job starts does not start', async () => {
   for (let askMs = 4700; askMs <= 5000; askMs += 40)
     await simulate(SLOW, async (cluster) => {
       const [n1] = cluster.nodes;
@@ -73,22 +74,22 @@ test('a run that is replaced before it has begun does not begin', async () => {
     });
 });
 
-test('a job that begins as its node stops is told, or left to the others', async () => {
+test('a job that starts as its node stops is aborted, or left to other nodes', async () => {
   for (let stopMs = 260; stopMs <= 380; stopMs += 20)
     await simulate(SLOW, async (cluster) => {
       const [n1, n2] = cluster.nodes;
-      let isUntold = false;
-      const job = ({ signal, lock }: ScheduledRun): boolean => (isUntold = lock.signal.aborted && !signal.aborted);
+      let missedAbort = false;
+      const job = ({ signal, lock }: ScheduledRun): boolean => (missedAbort = lock.signal.aborted && !signal.aborted);
       await n1.run(() => void cron('s', '0 6 1 1 *', job));
       await cluster.advance(1000);
       await n2.run(() => void cron.run('s').catch(() => undefined));
       await cluster.advance(stopMs);
       await cluster.stop(n1);
-      assert.equal(isUntold, false, `stopped at ${stopMs} ms`);
+      assert.equal(missedAbort, false, `stopped at ${stopMs} ms`);
     });
 });
 
-test('a run that no instance is there for says so, and one that takes long does not', () =>
+test('cron.run warns if there is no instance, but not if the job is slow', () =>
   simulate({ seed: 1 }, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(async () => {
@@ -98,31 +99,32 @@ test('a run that no instance is there for says so, and one that takes long does 
       await left.stop();
       for (const name of ['long', 'left']) cron.run(name).catch(() => undefined);
     });
-    await cluster.advance(11_000);
-    assert.deepEqual(cluster.story.join().match(/cron.run waits: .*?;/g), [
-      'cron.run waits: no instance seems to have started schedule left;',
-    ]);
+    await cluster.advance(16_000);
+    assert.deepEqual(
+      logged(cluster, 'cron_no_instance').map((line) => line.includes('left')),
+      [true],
+    );
     cluster.crash(n1);
   }));
 
-test('a run says so when the only instance died in it, and blames no instance while the quorum is missing', async () => {
-  for (const isCutOff of [false, true])
+test('cron.run warns if the only instance died during the run, but not while there is no quorum', async () => {
+  for (const isPartitioned of [false, true])
     await simulate({ seed: 1 }, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const job = await n2.run(() => cron('job', '@daily', never));
       await cluster.advance(1000);
-      if (isCutOff) await n2.run(() => job.stop());
+      if (isPartitioned) await n2.run(() => job.stop());
       await n1.run(() => void cron.run('job').catch(() => undefined));
-      await cluster.advance(isCutOff ? 2000 : 12_000);
-      if (isCutOff) cluster.cut(n1);
+      await cluster.advance(isPartitioned ? 2000 : 12_000);
+      if (isPartitioned) cluster.cut(n1);
       else cluster.crash(n2);
       await cluster.advance(30_000);
-      assert.equal(cluster.story.join().includes('cron.run waits: no instance'), !isCutOff);
+      assert.equal(logged(cluster, 'cron_no_instance').length, isPartitioned ? 0 : 1);
       cluster.crash(n1);
     });
 });
 
-test('nor when another instance goes on after the death of one, whenever that is', async () => {
+test('cron.run does not warn if another instance continues after one has died', async () => {
   for (const diesMs of [4800, 9800])
     await simulate({ seed: 1 }, async (cluster) => {
       const [n1, n2, n3] = cluster.nodes;
@@ -134,7 +136,7 @@ test('nor when another instance goes on after the death of one, whenever that is
       await cluster.advance(diesMs - 1000);
       cluster.crash(n2);
       await cluster.advance(30_000);
-      assert.doesNotMatch(cluster.story.join(), /cron.run waits/);
+      assert.deepEqual(logged(cluster, 'cron_no_instance'), []);
       for (const node of [n1, n3]) cluster.crash(node);
     });
 });

@@ -1,11 +1,19 @@
-/** Schedules in a cluster: each tick once, whoever comes and goes. */
+/** The cron API on clusters that run in real time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cron, once, type Job, type Quorate, type ScheduledRun, type ScheduleOptions } from '../../../../kv/index.ts';
+import {
+  cron,
+  once,
+  type Job,
+  type Quorate,
+  type ScheduledRun,
+  type StoreError,
+  type ScheduleOptions,
+} from '../../../../kv/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram } from '../../../kit/programs.ts';
-import { eventually, PATIENT, withInside, type InsideCluster } from '../../kit/cluster-inside.ts';
+import { eventually, withInside, type InsideCluster } from '../../kit/cluster-inside.ts';
 
 const EVERY_MS = 200;
 
@@ -13,7 +21,7 @@ interface Ran extends ScheduledRun {
   readonly node: string;
 }
 
-/** The schedule on these nodes; what ran, in its order. */
+/** Starts the schedule `job` on these nodes, and returns the list to which its runs are appended. */
 async function startOn(
   nodes: readonly Quorate[],
   options: ScheduleOptions = {},
@@ -30,18 +38,26 @@ async function startOn(
   return runs;
 }
 
+const hasDetails =
+  (code: string, expected: Record<string, unknown>) =>
+  (error: unknown): true => {
+    const { details } = error as StoreError;
+    assert.deepEqual([(error as StoreError).code, details], [code, { ...details, ...expected }]);
+    return true;
+  };
+
 const on = <T>({ node }: Quorate, fn: () => Promise<T>): Promise<T> => node.run(fn);
 
 test('each tick runs once, on whichever node comes first', async () => {
   await withInside(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
-    // a busy machine takes longer than from one tick to the next
+    // On a busy machine, a run can take longer than the interval.
     const runs = await startOn(nodes, { overlap: 'queue' });
     await eventually(() => runs.length >= 15 && new Set(runs.map(({ node }) => node)).size === 3);
     assert.equal(new Set(runs.map(({ tick }) => tick)).size, runs.length);
     for (const { tick, plannedAt, attempt, lock } of runs) {
       assert.equal(tick, `job ${plannedAt.toISOString()}`);
-      assert.deepEqual([attempt, lock.token.length], [1, 42]);
+      assert.deepEqual([attempt, Number.isSafeInteger(lock.token)], [1, true]);
     }
     const planned = runs.map(({ plannedAt }) => plannedAt.getTime());
     assert.deepEqual(new Set(planned.map((ms) => (ms - (planned[0] as number)) % EVERY_MS)), new Set([0]));
@@ -51,11 +67,11 @@ test('each tick runs once, on whichever node comes first', async () => {
   });
 });
 
-async function crashUnderJob(cluster: InsideCluster, options: ScheduleOptions): Promise<readonly [Ran[], Quorate]> {
-  const nodes = await cluster.startSettled(1, 2, 3);
+async function crashDuringJob(cluster: InsideCluster, options: ScheduleOptions): Promise<readonly [Ran[], Quorate]> {
+  const nodes = await cluster.startSettledWith({ leaseMs: 2000 }, 1, 2, 3);
   const isFirst = ({ attempt }: ScheduledRun): boolean => attempt === 1;
   const runs = await startOn(nodes, options, (run) => (isFirst(run) ? new Promise(() => undefined) : 'done'), 60_000);
-  // it may be this node that dies
+  // This node may be the one that crashes.
   on(nodes[0] as Quorate, () => cron.run('job')).catch(() => undefined);
   await eventually(() => runs.length === 1);
   const runner = nodes.find(({ node }) => node.name === runs[0]?.node) as Quorate;
@@ -63,21 +79,19 @@ async function crashUnderJob(cluster: InsideCluster, options: ScheduleOptions): 
   return [runs, nodes.find((one) => one !== runner) as Quorate];
 }
 
-test('a run whose node died is reported, and not begun again', async () => {
+test('a run whose node died is reported and does not run again', async () => {
   await withInside(async (cluster) => {
-    const [runs, other] = await crashUnderJob(cluster, {});
+    const [runs, other] = await crashDuringJob(cluster, {});
     const past = async (): Promise<unknown> => (await on(other, cron.list))[0]?.past.map(({ outcome }) => outcome);
     await eventually(async () => String(await past()) === 'died');
     assert.equal(runs.length, 1);
-    await eventually(() =>
-      cluster.log.some((line) => /job .* by hand had not ended on n\d@127.0.0.1: that node ended/.test(line)),
-    );
+    await eventually(() => cluster.logged.has('cron_run_died', { tick: runs[0]?.tick, runner: runs[0]?.node }));
   });
 });
 
-test("with onDeath: 'again' another node runs it, with the same name", async () => {
+test("with onDeath: 'again' another node runs the tick, with the same id", async () => {
   await withInside(async (cluster) => {
-    const [runs] = await crashUnderJob(cluster, { onDeath: 'again' });
+    const [runs] = await crashDuringJob(cluster, { onDeath: 'again' });
     await eventually(() => runs.length === 2);
     const [first, second] = runs as [Ran, Ran];
     assert.equal(second.tick, first.tick);
@@ -87,9 +101,9 @@ test("with onDeath: 'again' another node runs it, with the same name", async () 
   });
 });
 
-test('a node that stops tells its job, and waits for it; the others go on', async () => {
+test('a node that stops aborts its job and waits for it, and the other nodes continue', async () => {
   await withInside(async (cluster) => {
-    const nodes = await cluster.startSettledWith(PATIENT, 1, 2, 3);
+    const nodes = await cluster.startSettled(1, 2, 3);
     const ended: string[] = [];
     const runs = await startOn(nodes, { overlap: 'queue' }, async ({ tick, signal }) => {
       if (runs.length > 1) return;
@@ -111,7 +125,7 @@ test('a node that stops tells its job, and waits for it; the others go on', asyn
   });
 });
 
-test('with overlap: replace the run before is told to end, and the next one begins then', async () => {
+test("with overlap: 'replace' the previous run is aborted, and the next run starts after it", async () => {
   await withInside(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     let running = 0;
@@ -128,7 +142,7 @@ test('with overlap: replace the run before is told to end, and the next one begi
   });
 });
 
-test('the plan that came last holds on all nodes; paused, it waits; a job that throws is named', async () => {
+test('the latest plan applies to all nodes, a pause stops the ticks, and errors are recorded', async () => {
   await withInside(async (cluster) => {
     const [first, second, third] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const runs = await startOn([first], {}, undefined, '0 0 1 1 *');
@@ -152,12 +166,12 @@ test('the plan that came last holds on all nodes; paused, it waits; a job that t
     await eventually(() => runs.length + others.length > count + 3);
     await assert.rejects(
       on(second, () => cron.pause('jobs')),
-      { code: 'invalid_value', message: /no schedule jobs/ },
+      hasDetails('invalid_value', { condition: 'cron_not_found', name: 'jobs' }),
     );
   });
 });
 
-test('whatever a job throws, its run has ended, and others can be begun', async () => {
+test('any thrown value ends the run as failed, and later runs start', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const unreadable = Object.defineProperty(new Error(), 'message', {
@@ -194,31 +208,32 @@ test('whatever a job throws, its run has ended, and others can be begun', async 
   });
 });
 
-test('a job that hangs is told to end, has failed, and holds up nobody; a second start of a name takes its place', async () => {
+test('a job that exceeds its timeout is aborted and fails, and starting its name again replaces it', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
-    const told: unknown[] = [];
+    const reasons: unknown[] = [];
     const hangs: Job = ({ signal }) =>
       new Promise((_, reject) =>
         signal.addEventListener('abort', () => {
-          told.push(signal.reason);
+          reasons.push(signal.reason);
           reject(signal.reason as Error);
         }),
       );
     const first = await startOn([quorate], { timeoutMs: 50 }, hangs);
-    await eventually(() => told.length >= 2);
+    await eventually(() => reasons.length >= 2);
     const [status] = await on(quorate, cron.list);
-    assert.deepEqual([status?.past[0]?.outcome, status?.past[0]?.error], ['failed', 'the job took longer than 50 ms']);
+    const [{ code, message }] = reasons as [StoreError];
+    assert.deepEqual([code, status?.past[0]?.outcome, status?.past[0]?.error], ['timeout', 'failed', message]);
     const second = await startOn([quorate]);
     await eventually(() => second.length >= 3);
     const count = first.length;
     await eventually(() => second.length >= 6);
     assert.equal(first.length, count);
-    assert.ok(cluster.log.some((line) => line.includes('schedule job was started again in this program')));
+    assert.ok(cluster.logged.has('cron_job_replaced', { name: 'job' }));
   });
 });
 
-test('a schedule that is gone from the store is made anew by who runs it', async () => {
+test('a running instance recreates a schedule that was removed', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const runs = await startOn([quorate]);
@@ -230,38 +245,38 @@ test('a schedule that is gone from the store is made anew by who runs it', async
   });
 });
 
-test('who waits for a run of a schedule that is removed is told', async () => {
+test('cron.run rejects if the schedule is removed during the run', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const runs = await startOn([quorate], {}, () => new Promise(() => undefined), 60_000);
     const run = on(quorate, () => cron.run('job'));
-    const refused = assert.rejects(run, { code: 'unknown', message: /schedule job was removed/ });
+    const refused = assert.rejects(run, hasDetails('unknown', { condition: 'cron_removed' }));
     await eventually(() => runs.length === 1);
     await on(quorate, () => cron.remove('job'));
     await refused;
   });
 });
 
-const STOPS_UNDER_JOB = `
+const STOPS_DURING_JOB = `
 import { cron, startQuorate } from '${new URL('../../../../kv/index.js', import.meta.url).href}';
 const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'schedules', clusterSize: 1, threads: 0, dataDir: null, bootstrap: 'new' });
 await quorate.ready();
-const untilTold = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
-await new Promise((begun) => cron('job', 100, (run) => (begun(), untilTold(run))));
+const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
+await new Promise((begun) => cron('job', 100, (run) => (begun(), untilAborted(run))));
 await quorate.stop();
 const stoppedAt = performance.now();
 process.on('exit', () => console.log('lasted', performance.now() - stoppedAt));
 `;
 
-test('a program whose node has stopped under a job ends at once', async (t) => {
+test('the OS process exits immediately after its node has stopped during a job', async (t) => {
   const epmd = { ERL_EPMD_PORT: String(await freePort()) };
-  const program = startProgram(t, process.execPath, ['--input-type=module', '--eval', STOPS_UNDER_JOB], epmd);
+  const program = startProgram(t, process.execPath, ['--input-type=module', '--eval', STOPS_DURING_JOB], epmd);
   const [, lastedMs] = await program.printed(/^lasted (.+)$/m, 60_000);
-  // a job that does not end is waited for during ten seconds
+  // The 10 s grace period of an aborted job must not keep the event loop alive.
   assert.ok(Number(lastedMs) < 5000, `it went on for ${lastedMs} ms`);
 });
 
-test('an instance that is stopped ends its run first, and begins no more', async () => {
+test('stop waits for the run in progress, and no further run starts', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     let free: () => void = () => undefined;
@@ -280,7 +295,7 @@ test('an instance that is stopped ends its run first, and begins no more', async
   });
 });
 
-test('a job that waits for the end of its own schedule, or for its next run, does not wait for itself', async () => {
+test('a job that stops its own schedule or requests its next run does not deadlock', async () => {
   await withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const refused: unknown[] = [];
@@ -288,7 +303,7 @@ test('a job that waits for the end of its own schedule, or for its next run, doe
     const runs = await startOn([quorate], {}, (run) => runs.length === 1 && again(run), 1e9);
     await on(quorate, () => cron.run('job'));
     await eventually(() => runs.length === 2);
-    assert.match(String(refused[0]), /job runs again when this run, which asked for it, has ended/);
+    hasDetails('unknown', { condition: 'cron_run_queued' })(refused[0]);
 
     let [begun, isStopped] = [0, false];
     const scheduled = await quorate.node.run(() =>
@@ -305,7 +320,7 @@ test('a job that waits for the end of its own schedule, or for its next run, doe
   });
 });
 
-test('what is due is run within seconds when the clock was set, or the machine asleep', async () => {
+test('a due tick runs within seconds after the clock was set or the machine slept', async () => {
   await withInside(async (cluster) => {
     let aheadMs = 0;
     const env = { ...realEnv, systemTime: () => realEnv.systemTime() + aheadMs };
@@ -320,21 +335,17 @@ test('what is due is run within seconds when the clock was set, or the machine a
       const tookMs = realEnv.now() - setAtMs;
       assert.ok(tookMs < 10_000, `it was run after ${tookMs} ms`);
     }
-    const lines: string[] = [];
-    quorate.on('log', (_level, text) => lines.push(text));
     aheadMs = 0;
     await startOn([quorate], {}, undefined, hourMs);
-    await eventually(() =>
-      lines.some((line) => /next 1?\d\d minutes were given out: a clock is or was wrong/.test(line)),
-    );
-    // what that line advises
+    await eventually(() => cluster.logged.has('cron_clock_behind', { name: 'job' }));
+    // This is the remedy that the log line gives.
     await on(quorate, () => cron.remove('job'));
-    const anew = await startOn([quorate], {}, undefined, 500);
-    await eventually(() => anew.length > 0);
+    const restarted = await startOn([quorate], {}, undefined, 500);
+    await eventually(() => restarted.length > 0);
   });
 });
 
-test('once: one runs it, and all get its result; what failed is tried by the next', async () => {
+test('once: one caller runs the function, all get its result, and the next caller retries a failure', async () => {
   await withInside(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     let tries = 0;
@@ -351,24 +362,27 @@ test('once: one runs it, and all get its result; what failed is tried by the nex
   });
 });
 
-test('what cannot be is refused with what would be right', async () => {
+test('an invalid argument is refused with its path', async () => {
   await withInside(async (cluster) => {
     const [{ node }] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const start = (...args: unknown[]): Promise<unknown> =>
       node.run(() => (cron as (...given: unknown[]) => unknown)(...args));
     const job = (): void => undefined;
-    const refusals: [unknown[], RegExp][] = [
-      [['job', '0 25 * * *', job], /'0 25 \* \* \*' is no expression of cron/],
-      [['job', 5, job], /whole number of milliseconds from 100/],
-      [['job', Number.MAX_SAFE_INTEGER, job], /to a century/],
-      [['job', '* * * * *'], /a function to run at each tick/],
-      [['* * * * *', job], /takes a name, the times, and a function/],
-      [['', '* * * * *', job], /the name of a schedule is a string/],
-      [['x'.repeat(501), '* * * * *', job], /a string of 1 to 500 characters/],
-      [['job', '* * * * *', job, { timezone: 'UTC' }], /there is no option timezone\b.*timeZone/],
-      [['job', '* * * * *', job, { timeZone: 'Berlin' }], /there is no time zone Berlin/],
-      [['job', '* * * * *', job, { overlap: 'wait' }], /overlap must be one of skip, queue, allow, replace/],
+    const refusals: [unknown[], string][] = [
+      [['job', '0 25 * * *', job], 'when'],
+      [['job', '0 0 30 2 *', job], 'when'],
+      [['job', 5, job], 'when'],
+      [['job', Number.MAX_SAFE_INTEGER, job], 'when'],
+      [['job', new Date(NaN), job], 'when'],
+      [['job', new Date(8e15), job], 'when'],
+      [['job', '* * * * *'], 'job'],
+      [['* * * * *', job], 'job'],
+      [['', '* * * * *', job], 'name'],
+      [['x'.repeat(501), '* * * * *', job], 'name'],
+      [['job', '* * * * *', job, { timezone: 'UTC' }], 'options.timezone'],
+      [['job', '* * * * *', job, { timeZone: 'Berlin' }], 'options.timeZone'],
+      [['job', '* * * * *', job, { overlap: 'wait' }], 'options.overlap'],
     ];
-    for (const [args, message] of refusals) await assert.rejects(start(...args), { code: 'invalid_value', message });
+    for (const [args, path] of refusals) await assert.rejects(start(...args), hasDetails('invalid_value', { path }));
   });
 });

@@ -1,20 +1,21 @@
-/** A node that stops just when a tick comes may have taken it, and not begin it: another one does. */
+/** Schedules during deploys, crashes and partitions, in simulated time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cron, withLock, type ScheduledRun } from '../../../../kv/index.ts';
-import { lockKeyOf } from '../../../../kv/coordination/cron/register.ts';
+import { runWithLocks } from '../../../../kv/coordination/locks/with-lock.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
+import { logged } from './logged.ts';
 
 const EVERY_MS = 2000;
 const NAMES = ['a', 'b', 'c', 'd'];
 
-function assertEach(ticks: readonly number[]): void {
+function assertNoGaps(ticks: readonly number[]): void {
   const gaps = ticks.toSorted((a, b) => a - b).map((ms, i, all) => ms - (all[i - 1] ?? ms - EVERY_MS));
   assert.deepEqual(new Set(gaps), new Set([EVERY_MS]));
 }
 
-test('a rolling restart in the worst moments loses no tick, and runs none twice', () => {
+test('a rolling restart at the worst moments loses no tick and runs none twice', () => {
   const ran = new Map(NAMES.map((name) => [name, [] as number[]]));
   const program = (): void => {
     for (const [name, ticks] of ran)
@@ -28,11 +29,11 @@ test('a rolling restart in the worst moments loses no tick, and runs none twice'
       await cluster.restart(node);
     }
     await cluster.advance(5 * EVERY_MS);
-    for (const ticks of ran.values()) assertEach(ticks);
+    for (const ticks of ran.values()) assertNoGaps(ticks);
   });
 });
 
-test('a node that takes seconds to stop takes no tick meanwhile, so that none is skipped', () =>
+test('a node that takes seconds to stop claims no tick meanwhile, so none is skipped', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const ticks: number[] = [];
     const node = cluster.node('n1');
@@ -43,10 +44,10 @@ test('a node that takes seconds to stop takes no tick meanwhile, so that none is
     await cluster.stop(node);
     await cluster.node('n2').run(start);
     await cluster.advance(2 * EVERY_MS);
-    assertEach(ticks);
+    assertNoGaps(ticks);
   }));
 
-test('a tick whose node is lost before it has begun is run by another one', () =>
+test('a tick whose node is lost before the job starts runs on another node', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const ran: string[] = [];
     const start = (): void => void cron('job', 60_000, ({ tick }) => ran.push(tick));
@@ -54,8 +55,8 @@ test('a tick whose node is lost before it has begun is run by another one', () =
     await cluster.node('n1').run(start);
     let taken: string | undefined;
     await other.run((self) =>
-      // no run begins without this lock
-      withLock(lockKeyOf('job', 'job'), async () => {
+      // No run starts without this lock.
+      runWithLocks('test', 'cron', ['job'], {}, async () => {
         while (taken === undefined) {
           await self.receive({ timeoutMs: 1000, otherwise: null });
           taken = (await cron.list())[0]?.running[0]?.tick;
@@ -68,7 +69,7 @@ test('a tick whose node is lost before it has begun is run by another one', () =
     assert.deepEqual(ran, [taken]);
   }));
 
-test('an outage costs no tick, wherever in a tick it begins', () =>
+test('an outage costs no tick, whenever it begins', () =>
   simulate({ nodes: 3, latencyMs: [2, 10], seed: 1 }, async (cluster) => {
     const ticks: number[] = [];
     await cluster
@@ -85,7 +86,7 @@ test('an outage costs no tick, wherever in a tick it begins', () =>
     for (const [i, ms] of ticks.slice(1).entries()) assert.equal(ms - (ticks[i] as number), EVERY_MS, `tick ${i}`);
   }));
 
-test('what a node begins after its connections were lost for a moment is run again when it dies', () =>
+test('runs that a node starts after a brief disconnection run again when it dies', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const attempts = new Map<string, number>();
     const job = ({ tick, attempt }: ScheduledRun): unknown => attempts.set(tick, attempt);
@@ -105,14 +106,14 @@ test('what a node begins after its connections were lost for a moment is run aga
     assert.deepEqual(new Set(attempts.values()), new Set([2]));
   }));
 
-test('who has asked for a run, and was cut off until it is forgotten, is told that', () =>
+test('cron.run rejects if its run left the history while the caller was partitioned', () =>
   simulate({}, async (cluster) => {
     const n1 = cluster.node('n1');
     await cluster.node('n2').run(() => void cron('report', 1000, () => sleep(500), { overlap: 'allow' }));
     await cluster.advance(2000);
     const asked = assert.rejects(
       n1.run(() => cron.run('report'), { withinMs: 120_000 }),
-      /no longer has this run/,
+      { code: 'unknown', details: { condition: 'cron_outcome_lost', name: 'report', outcome: 'unknown' } },
     );
     await cluster.advance(100);
     cluster.cut(n1);
@@ -121,13 +122,38 @@ test('who has asked for a run, and was cut off until it is forgotten, is told th
     await asked;
   }));
 
-test('who is overruled by the times of another instance says so, once', () =>
+test('an instance whose plan is overridden logs that once', () =>
   simulate({}, async (cluster) => {
     for (const [i, node] of cluster.nodes.entries()) {
       await node.run(() => void cron('job', i < 2 ? 1000 : 2000, () => undefined));
       await cluster.advance(5000);
     }
-    const lines = cluster.story.filter((line) => line.includes('started elsewhere'));
+    const lines = logged(cluster, 'cron_plan_overridden');
     assert.equal(lines.length, 2);
-    for (const line of lines) assert.match(line, /n[12].* with when 2000 instead of 1000: that holds for all/);
+    for (const line of lines) assert.match(line, /n[12].*when 2000 instead of 1000/);
+  }));
+
+test('a job that never settles causes one warning in the cluster, and its skipped ticks cause no log lines', () =>
+  simulate({}, async (cluster) => {
+    const ticks: string[] = [];
+    const hang = ({ tick }: ScheduledRun): Promise<never> => new Promise(() => ticks.push(tick));
+    for (const node of cluster.nodes) await node.run(() => void cron('job', 1000, hang));
+    await cluster.advance(120_000);
+    const [status] = await cluster.nodes[0].run(cron.list);
+    const [run] = status?.running ?? [];
+    assert.deepEqual([ticks, status?.past.at(-1)?.outcome], [[run?.tick], 'skipped']);
+    const lines = cluster.story.filter((line) => / cron_\w+: /.test(line));
+    assert.equal(lines.length, 1);
+    for (const fact of ['cron_job_stuck', run?.tick, run?.node, run?.startedAt.toISOString(), 'timeoutMs'])
+      assert.ok(lines[0]?.includes(fact as string), fact);
+  }));
+
+test('a long run is not reported as stuck before its next tick, or within its timeout', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    await cluster.nodes[0].run(() => {
+      cron('before the next tick', 60_000, () => sleep(50_000));
+      cron('within its timeout', 1000, () => sleep(50_000), { timeoutMs: 60_000 });
+    });
+    await cluster.advance(150_000);
+    assert.deepEqual(logged(cluster, 'cron_job_stuck'), []);
   }));
