@@ -1,8 +1,7 @@
 /** `Paxtor`: locks that belong to processes, and singleton actors. */
-import { whereis } from '../runtime/index.ts';
 import { lock } from './coordination/locks/process-lock.ts';
 import { queryLocks } from './coordination/locks/query.ts';
-import { childSpec, hold, lookup, move, name } from './coordination/singletons/names.ts';
+import { childSpec, hold, lookup, move, name, whereis } from './coordination/singletons/names.ts';
 
 export const Paxtor: {
   readonly lock: typeof lock;

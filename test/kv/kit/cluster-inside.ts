@@ -13,10 +13,8 @@ import { until } from '../../kit/wait.ts';
 
 export { until as eventually };
 
-/** For tests of planned ends: a machine that is busy with other tests must not cost anybody a lock. */
-export const PATIENT: Pick<QuorateOptions, 'locks'> = {
-  locks: { beatMs: 100, fenceMs: 5000, stopMs: 500, takeoverMs: 6000 },
-};
+/** For tests of graceful stops on the real clock: a busy machine must not cost a node its lease. */
+export const PATIENT: Pick<QuorateOptions, 'leaseMs'> = { leaseMs: 6000 };
 
 /** The cable of one node. */
 class Plug {
