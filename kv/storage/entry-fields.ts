@@ -2,7 +2,7 @@
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
 import { TermWriter } from '../../runtime/internal.ts';
-import { isZero, ZERO } from '../paxos/ballot.ts';
+import { isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Entry, Holding, KeyedEntry } from '../paxos/messages.ts';
 import {
   FieldReader,
@@ -58,7 +58,8 @@ export function writeEntry(writer: TermWriter, key: string, entry: Standing): vo
 }
 
 function writeStanding(writer: TermWriter, entry: Standing): void {
-  writeBallot(writer, entry.promised);
+  // A ballot takes 16 bytes, and the promise of most keys is their acceptance.
+  writeBallot(writer, sameBallot(entry.promised, entry.acceptedAt) ? ZERO : entry.promised);
   writeHolding(writer, entry);
 }
 
@@ -93,7 +94,8 @@ export function unpackEntry(bytes: Uint8Array, start: number, end: number): Entr
 }
 
 function readStanding(reader: FieldReader): Entry {
-  const promised = readBallot(reader);
+  const written = readBallot(reader);
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
+  const promised = isZero(written) ? acceptedAt : written;
   return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen: null };
 }
