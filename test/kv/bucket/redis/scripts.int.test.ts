@@ -7,7 +7,14 @@ import { test, type TestContext } from 'node:test';
 import { RedisServer } from '../../../../kv/bucket/redis/client.ts';
 import { readHeld } from '../../../../kv/bucket/redis/merging.ts';
 import { readReply, stepOf } from '../../../../kv/bucket/redis/steps.ts';
-import { ballotText, configText, countText, epochText, firstConfig } from '../../../../kv/bucket/redis/texts.ts';
+import {
+  ballotText,
+  configText,
+  countText,
+  epochText,
+  firstConfig,
+  nextConfig,
+} from '../../../../kv/bucket/redis/texts.ts';
 import { createAcceptor, stepAcceptor, type AcceptorEffect } from '../../../../kv/paxos/acceptor.ts';
 import { floorAbove, ZERO } from '../../../../kv/paxos/ballot.ts';
 import { makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
@@ -26,10 +33,11 @@ import {
 const STEPS = 4000;
 const KEYS = ['a', 'b\0é', 'ÿ'];
 const bucket = 'Scripts';
-const epoch = 1;
+/** Each epoch begins with low rounds again, which the rules for versions refuse. */
+const STEPS_PER_EPOCH = 40;
 
 /** Few ballots, so that they meet; some whose digits a number of Lua could not hold. */
-function createBallot(random: Random): Ballot {
+function createBallot(random: Random, epoch: number): Ballot {
   const round = random.below(2) === 0 ? 1 + random.below(30) : 2 ** 52 - 40 + random.below(30);
   return { epoch, round, proposer: 2 ** 53 - 1 - random.below(3) };
 }
@@ -39,11 +47,13 @@ function createCell(random: Random, ballot: Ballot): Cell {
   return makeCell(random.below(3) === 0 ? TOMBSTONE : { live: true, value, bind: null }, null, ballot);
 }
 
-function createRequest(random: Random, known: Ballot[]): RegisterRequest {
+function createRequest(random: Random, epoch: number, known: Ballot[]): RegisterRequest {
   const key = KEYS[random.below(KEYS.length)] as string;
   // what was sent before comes again, or is hinted at
   const ballot =
-    random.below(3) === 0 ? (known[random.below(known.length)] ?? createBallot(random)) : createBallot(random);
+    random.below(3) === 0
+      ? (known[random.below(known.length)] ?? createBallot(random, epoch))
+      : createBallot(random, epoch);
   known.push(ballot);
   const head = { epoch, key, ballot };
   switch (random.below(10)) {
@@ -72,8 +82,8 @@ async function startAcceptor(client: Client): Promise<{ readonly server: RedisSe
   const server = new RedisServer(client, bucket, realEnv);
   await server.look();
   const id = server.standing?.claim ?? '';
-  await server.ask('found', epochText(epoch), configText(firstConfig([id])));
-  await server.ask('activate', id, epochText(epoch), countText(0), ballotText(ZERO));
+  await server.ask('found', epochText(1), configText(firstConfig([id])));
+  await server.ask('activate', id, epochText(1), countText(0), ballotText(ZERO));
   return { server, id };
 }
 
@@ -87,13 +97,20 @@ async function stepBeside(t: TestContext, name?: string): Promise<void> {
   for (let seed = 1; seed <= 10; seed++) {
     await client.flushAll();
     const { server, id } = await startAcceptor(client);
-    const config = firstConfig([id]);
+    let config = firstConfig([id]);
     const acceptor = createAcceptor(config.members[0] as (typeof config.members)[0], false);
     adopt(acceptor, config, config.syncEpoch);
     const random = new Random(seed);
     const known: Ballot[] = [];
     for (let step = 0; step < STEPS / 10; step++) {
-      const request = createRequest(random, known);
+      if (step % STEPS_PER_EPOCH === STEPS_PER_EPOCH - 1) {
+        config = nextConfig(config, [id]);
+        adopt(acceptor, config, config.syncEpoch);
+        await server.ask('adopt', id, epochText(config.epoch), configText(config));
+        known.length = 0;
+      }
+      const { epoch } = config;
+      const request = createRequest(random, epoch, known);
       const effects: AcceptorEffect[] = [];
       stepAcceptor(acceptor, request, effects);
       const expected = effects.flatMap((one): RegisterReply[] => (one.kind === 'reply' ? [one.message] : []));
@@ -104,7 +121,7 @@ async function stepBeside(t: TestContext, name?: string): Promise<void> {
       assert.deepEqual(found, expected, `seed ${seed}, step ${step}: ${JSON.stringify(request)}`);
       for (const { kind } of expected) kinds.add(kind);
     }
-    const [, , , , held] = await server.ask('some', id, epochText(epoch), ...KEYS.map((key) => `k${key}`));
+    const [, , , , held] = await server.ask('some', id, epochText(config.epoch), ...KEYS.map((key) => `k${key}`));
     assert.deepEqual(new Map(readHeld(held as readonly string[])), new Map(acceptor.keys));
     assert.equal(await client.hGet(`quorate:${bucket}`, 'floor'), ballotText(acceptor.floor));
   }
