@@ -129,9 +129,8 @@ export async function runAndWait(
   try {
     for (let polls = 0, hasChanged = true; ; hasChanged = await register.waitForChange(POLL_MS)) {
       const record = await register.read().catch(withUnknownOutcome);
-      if (record === null) throw coordinationError('cron_removed', 'unknown', { name });
-      if (![...record.due, ...record.running].some(({ id }) => id === tick.id)) {
-        const ended = record.past.findLast(({ id }) => id === tick.id);
+      if (record === null || ![...record.due, ...record.running].some(({ id }) => id === tick.id)) {
+        const ended = record?.past.findLast(({ id }) => id === tick.id);
         if (ended === undefined) throw coordinationError('cron_outcome_lost', 'unknown', { name });
         return pastTickOf(ended);
       }

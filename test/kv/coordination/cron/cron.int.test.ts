@@ -250,7 +250,7 @@ test('cron.run rejects if the schedule is removed during the run', async () => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const runs = await startOn([quorate], {}, () => new Promise(() => undefined), 60_000);
     const run = on(quorate, () => cron.run('job'));
-    const refused = assert.rejects(run, hasDetails('unknown', { condition: 'cron_removed' }));
+    const refused = assert.rejects(run, hasDetails('unknown', { condition: 'cron_outcome_lost' }));
     await eventually(() => runs.length === 1);
     await on(quorate, () => cron.remove('job'));
     await refused;
