@@ -42,10 +42,10 @@ async function runNode(number: number, cookie: string, dataDir: string, work: Wo
     cookie,
     dataDir,
     logger: false,
-    // all on the main thread: three nodes start sooner so
+    // The nodes start faster without worker threads.
     threads: 0,
-    // three nodes on a busy machine stand still now and then: that shall not cost them their locks
-    locks: { beatMs: 100, fenceMs: 8000, stopMs: 50, takeoverMs: 10_000 },
+    // A busy machine may pause a node for seconds, which must not cost it its locks.
+    leaseMs: 10_000,
   });
   await quorate.ready();
   await Promise.race([work(quorate, number).then(() => process.send?.('done')), isOver]);

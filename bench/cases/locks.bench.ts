@@ -121,20 +121,15 @@ export const lockCases: readonly BenchCase[] = [
   {
     name: 'locks/killed',
     about:
-      'in memory, from the SIGKILL of the holder and its node to the next one, who waits; the peers with a lease of 2 s',
+      'in memory, from the SIGKILL of the holder to the next grant; on one machine quorate need not wait for the lease, and the peers have a lease of 2 s',
     figures: { killed: 'us' },
     variants: [
       { name: 'quorate', run: (size) => driveHandOver(size, ours, 'killed') },
-      {
-        name: 'quorate, quick',
-        run: (size) => driveHandOver(size, () => startOurs({ ...IN_MEMORY, locks: 'quick' }, 'exclusive'), 'killed'),
-      },
       { name: 'quorate, fenced', run: (size) => driveHandOver(size, () => startOurs(IN_MEMORY, 'fenced'), 'killed') },
       ...peers((size, start) => driveHandOver(size, start, 'killed')),
     ],
     goals: [
-      { figure: 'killed', of: 'quorate', atMost: 1_050_000 },
-      { figure: 'killed', of: 'quorate, quick', atMost: 200_000 },
+      { figure: 'killed', of: 'quorate', atMost: 200_000 },
       { figure: 'killed', of: 'quorate, fenced', atMost: 5000 },
     ],
     passes: 5,

@@ -82,7 +82,7 @@ async function restore(command: BackupCommand): Promise<number> {
 async function runJob(command: BackupCommand, work: (job: Job) => Promise<Report>, total?: number): Promise<number> {
   const buckets: string[] = [];
   const stoppedBuckets: string[] = [];
-  const guest = await startGuest(command, undefined, async (asking) => {
+  const guest = await startGuest(command, async (asking) => {
     const status = await statusAt(asking);
     for (const { bucket, nodes } of status.buckets) (nodes.length === 0 ? stoppedBuckets : buckets).push(bucket);
     return buckets.map((bucket) => ({ bucket }));

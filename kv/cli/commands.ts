@@ -84,17 +84,17 @@ export interface LockCommand extends AskedNode {
   readonly permits: number | undefined;
   readonly isShared: boolean;
   readonly ifAvailable: boolean;
-  /** Undefined: for ever. */
+  /** Undefined waits indefinitely. */
   readonly waitMs: number | undefined;
-  /** Others are let in so long after this machine was last heard. */
-  readonly takeoverMs: number;
-  /** Exit code when the lock is not to be had. */
+  /** Other nodes can get the lock this long after the last renewal. */
+  readonly leaseMs: number;
+  /** Exit code if the lock is not available. */
   readonly busyCode: number;
 }
 
 export interface ListCommand extends Asking {
   readonly command: 'locks' | 'singletons';
-  /** The name of the one to take away from whoever has it. */
+  /** The name of the lock or singleton to take away from its holder. */
   readonly release: string | undefined;
   readonly isForced: boolean;
 }

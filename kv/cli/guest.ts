@@ -3,44 +3,36 @@
  * all members, so its locks do not depend on the node that it contacted first.
  */
 import { hasCode, type LocalNode } from '../../runtime/index.ts';
-import { startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
+import { hasLocks, startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
 import { realEnv, runProcess, sleep } from '../../runtime/internal.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
-import { checkLockTimes, type LockTimes } from '../locks/times.ts';
+import { LEASE_MS_DEFAULT } from '../coordination/leases/times.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
+import { drainLocks } from '../node/coordination.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
 import { startAsking, statusAt, type Asking } from './asking.ts';
 import { CommandError } from './exit-codes.ts';
 import type { AskedNode } from './commands.ts';
 
-/** Others are let in so long after a holder was last heard. */
-export const TAKEOVER_MS = 1000;
-
-/** A program takes longer to stop than what runs in a node, so it begins earlier. */
-export function guestTimes(takeoverMs: number): LockTimes {
-  const part = (share: number): number => Math.floor(share * takeoverMs);
-  return checkLockTimes({ beatMs: part(0.1), fenceMs: part(0.6), stopMs: part(0.38), takeoverMs });
-}
-
-/** How long at least the members may take to answer, before a person is told what is awaited. */
+/** The minimum time that the command waits for a quorum. */
 const QUORUM_MS = 5000;
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 export interface Guest {
   readonly node: LocalNode;
-  /** Who let it in. */
+  /** The node that it contacted first. */
   readonly by: string;
+  /** Releases its lease and leaves the cluster. */
   stop(): Promise<void>;
 }
 
 /**
- * `bucketsOf`: what it uses of the store, by default the locks. Rejects as `startAsking`, and with `unreachable` when
- * there is no quorum, or no locks are kept.
+ * `bucketsOf` selects the buckets that the guest runs, by default only that of the locks. Rejects as `startAsking`
+ * does, and with `unreachable` if there is no quorum or the cluster runs without locks.
  */
 export async function startGuest(
-  asked: AskedNode & { readonly quorumMs?: number },
-  times: LockTimes = guestTimes(TAKEOVER_MS),
+  asked: AskedNode & { readonly quorumMs?: number; readonly leaseMs?: number },
   bucketsOf: (asking: Asking) => Promise<readonly BucketSpec[]> = async () => [{ bucket: LOCK_BUCKET }],
 ): Promise<Guest> {
   const asking = await startAsking(asked);
@@ -58,12 +50,17 @@ export async function startGuest(
       takesAnySize: true,
     };
     const buckets = await bucketsOf(asking);
-    const root = await startClusterRoot(node, { options, storage: 'memory', buckets, locks: times });
-    if (buckets.some(({ bucket }) => bucket === LOCK_BUCKET)) await waitForLocks(node, quorumMs);
+    // The exit of a guest must not expire its lease. The child of `quorate lock` may still be running, and so may the
+    // former holder of a lock that the guest has taken away.
+    const settings = { leaseMs: asked.leaseMs ?? LEASE_MS_DEFAULT, leavesChildren: true };
+    const tree = { options, storage: 'memory' as const, buckets, ...settings };
+    const root = await startClusterRoot(node, tree);
+    if (hasLocks(tree)) await waitForLocks(node, quorumMs);
     return {
       node,
       by: asking.name,
       async stop() {
+        if (hasLocks(tree)) await drainLocks(node.scheduler);
         await runProcess(node.scheduler, (self) => stopClusterRoot(self, root));
         await asking.stop();
       },
@@ -74,9 +71,9 @@ export async function startGuest(
   }
 }
 
-/** As at a first deploy, when the command is started beside the nodes. */
+/** In a first deployment, the command may start before the nodes have bootstrapped the cluster. */
 async function waitForBootstrap(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
-  for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, LOOK_MS)) {
+  for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, POLL_MS)) {
     const status = await statusAt(asking);
     if (status.members.length > 0) return status;
     if (realEnv.now() >= until) throw new CommandError('unreachable', status.waits.join('; '));

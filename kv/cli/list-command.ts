@@ -1,34 +1,35 @@
-/** `quorate locks` and `quorate singletons`: who has them and who waits; and the way to take one away. */
+/** `quorate locks` and `quorate singletons` list the holders and waiters, and take a lock away with `--release`. */
 import { hasCode } from '../../runtime/index.ts';
 import { describeValue, realEnv, sleep } from '../../runtime/internal.ts';
+import { LEASE_MS_DEFAULT } from '../coordination/leases/times.ts';
+import { listLocks, takeAway, type LockRequestStatus, type LockStatus } from '../coordination/locks/query.ts';
 import { StoreError } from '../errors.ts';
-import type { LockStatus, LockTicket } from '../locks/list-locks.ts';
-import { Paxtor } from '../locks/paxtor.ts';
-import { takeAway, takeoverMsOf } from '../locks/take-away.ts';
-import { singletonOf } from '../coordination/singletons/messages.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { guestTimes, startGuest, TAKEOVER_MS } from './guest.ts';
+import { startGuest } from './guest.ts';
 import { printJson, printLines, tell } from './print.ts';
 
 interface Row extends LockStatus {
-  /** As it is typed: strings without quotes, unless they look like another value. */
+  /** The key as a user types it. A string has quotes only if it looks like another kind of value. */
   readonly name: string;
 }
 
+const KINDS = { locks: 'lock', singletons: 'singleton' } as const;
+
 export async function runListCommand(command: ListCommand): Promise<number> {
-  if (command.release !== undefined) await release(command, TAKEOVER_MS);
+  if (command.release !== undefined) await release(command, LEASE_MS_DEFAULT);
   else
-    await withRows(command, TAKEOVER_MS, (rows) =>
+    await withRows(command, LEASE_MS_DEFAULT, (rows) =>
       command.json ? printJson(rows.map(plainRow)) : printLines(rows.flatMap(describeRow)),
     );
   return EXIT_CODES.ok.code;
 }
 
-async function withRows<T>(command: ListCommand, takeoverMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
-  const guest = await startGuest(command, guestTimes(takeoverMs));
+async function withRows<T>(command: ListCommand, leaseMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
+  const guest = await startGuest({ ...command, leaseMs });
   try {
-    return await use((await Paxtor.query()).flatMap((status) => rowOf(command.command, status)));
+    const locks = await listLocks(KINDS[command.command]);
+    return await use(locks.map((lock) => ({ ...lock, name: nameOf(lock.key) })));
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     throw new CommandError('unreachable', error.message, error);
@@ -37,51 +38,47 @@ async function withRows<T>(command: ListCommand, takeoverMs: number, use: (rows:
   }
 }
 
-function rowOf(what: ListCommand['command'], status: LockStatus): Row[] {
-  const singleton = singletonOf(status.key);
-  if ((singleton === null) !== (what === 'locks')) return [];
-  const key = singleton === null ? status.key : singleton.key;
-  return [{ ...status, name: nameOf(key) }];
-}
-
 function nameOf(key: unknown): string {
   if (typeof key !== 'string') return describeValue(key);
   return /^[[{"]|^(-?\d+(\.\d+)?|true|false|null|undefined)$/.test(key) ? JSON.stringify(key) : key;
 }
 
-/** As a guest with the holder's takeover time: so the members keep the lock that long, whatever becomes of this. */
-async function release(command: ListCommand, ownMs: number, seen?: Row): Promise<void> {
-  const found = await withRows(command, ownMs, async (rows) => {
-    const row = rowToRelease(command, rows);
-    if (seen?.holders.some(({ token }) => row.holders.some((one) => one.token === token)) === false)
-      throw new CommandError('refused', `${row.name} was given back meanwhile, and ${holdersIn(row)} has it now`);
-    const holderMs = await takeoverMsOf(row.key);
-    if (holderMs <= ownMs) await releaseRow(command, row, ownMs);
-    return { row, holderMs };
+/**
+ * The guest needs a lease at least as long as the holder's, and joins again if its own is shorter. Then the holder has
+ * its full time to stop even if this command is killed.
+ */
+async function release(command: ListCommand, leaseMs: number, seen?: Row): Promise<void> {
+  const row = await withRows(command, leaseMs, async (rows) => {
+    const found = rowToRelease(command, rows);
+    if (seen?.holders.some(({ token }) => found.holders.some((holder) => holder.token === token)) === false)
+      throw new CommandError('refused', `${found.name} was released meanwhile, and ${holdersIn(found)} holds it now`);
+    if (longestLeaseIn(found) <= leaseMs) await releaseRow(command, found);
+    return found;
   });
-  if (found.holderMs > ownMs) await release(command, found.holderMs, found.row);
+  if (longestLeaseIn(row) > leaseMs) await release(command, longestLeaseIn(row), row);
 }
 
+const longestLeaseIn = ({ holders }: Row): number => Math.max(...holders.map(({ leaseMs }) => leaseMs));
 const holdersIn = ({ holders }: Row): string => holders.map(({ node }) => node).join(', ');
 
 function rowToRelease({ release: name, isForced }: ListCommand, rows: readonly Row[]): Row {
   const held = rows.filter(({ holders }) => holders.length > 0);
   const row = held.find((one) => one.name === name) ?? held.find((one) => one.name === nameOf(name));
-  if (row === undefined) throw new CommandError('refused', `nobody has ${name}`);
+  if (row === undefined) throw new CommandError('refused', `${name} is not held`);
   if (isForced) return row;
-  throw new CommandError('refused', `${holdersIn(row)} has ${name}, and what it does may be cut short: add --force`);
+  throw new CommandError('refused', `${holdersIn(row)} holds ${name}. Add --force to interrupt its work.`);
 }
 
-async function releaseRow({ release: name, json }: ListCommand, row: Row, keptMs: number): Promise<void> {
-  const holders = holdersIn(row);
+async function releaseRow({ command, release: name, json }: ListCommand, row: Row): Promise<void> {
+  const [holders, keptMs] = [holdersIn(row), longestLeaseIn(row)];
   let untilMs = Infinity;
-  await takeAway(row.key, keptMs, () => {
+  await takeAway(KINDS[command], row.key, keptMs, () => {
     untilMs = realEnv.now() + keptMs;
-    if (keptMs > TAKEOVER_MS) tell(`keeping ${name} for ${keptMs / 1000} s, in which ${holders} has to stop`);
+    tell(`keeping ${name} for ${keptMs / 1000} s, so that ${holders} has time to stop`);
   }).catch((error: unknown) => {
     if (!hasCode(error, 'lock_lost')) throw error;
     tell(`${name} could not be kept: its next holder may begin before ${holders} has stopped`);
-    // the stop of the guest would give it back
+    // Stopping the guest now would release the lock early.
     return sleep(realEnv, Math.max(0, Math.min(keptMs, untilMs - realEnv.now())));
   });
   if (json) printJson(plainRow(row));
@@ -89,19 +86,19 @@ async function releaseRow({ release: name, json }: ListCommand, row: Row, keptMs
 }
 
 function describeRow({ name, holders, waiters }: Row): string[] {
-  const ticket = ({ node, sinceMs, permits }: LockTicket): string => {
+  const describe = ({ node, sinceMs, permits }: LockRequestStatus): string => {
     const among = permits === 1 ? '' : permits === null ? ', shared' : `, one of ${permits}`;
     return `${node} since ${timeOf(sinceMs)}${among}`;
   };
   return [
     name,
-    ...holders.map((one) => `  held by ${ticket(one)}, token ${one.token ?? ''}`),
-    ...waiters.map((one) => `  waits: ${ticket(one)}`),
+    ...holders.map((one) => `  held by ${describe(one)}, token ${one.token ?? ''}`),
+    ...waiters.map((one) => `  waiting: ${describe(one)}`),
   ];
 }
 
 function plainRow({ name, holders, waiters }: Row): object {
-  const plain = ({ node, pid, token, sinceMs, permits }: LockTicket): object => ({
+  const plain = ({ node, pid, token, sinceMs, permits }: LockRequestStatus): object => ({
     node,
     pid: pid.toString(),
     since: timeOf(sinceMs),

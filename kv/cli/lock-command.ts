@@ -1,36 +1,35 @@
 /**
- * `quorate lock NAME -- COMMAND...`: runs a program while the lock is held, and ends as it does. When the lock is lost
- * the program is ended by the clock of this machine, before anybody else gets the lock.
+ * `quorate lock NAME -- COMMAND...` runs a child process while it holds a lock, and exits with the child's exit code.
+ * If the lease cannot be renewed, it stops the child before another node can get the lock.
  */
 import { hasCode, type Env } from '../../runtime/index.ts';
 import { realEnv } from '../../runtime/internal.ts';
-import type { Hold } from '../locks/hold.ts';
-import { withLock } from '../locks/paxtor.ts';
-import type { LockTimes } from '../locks/times.ts';
+import { Deadline } from '../coordination/leases/times.ts';
+import type { Hold } from '../coordination/locks/hold.ts';
+import { withLock } from '../coordination/locks/with-lock.ts';
 import { CommandError } from './exit-codes.ts';
-import { guestTimes, startGuest, TAKEOVER_MS } from './guest.ts';
+import { startGuest } from './guest.ts';
 import type { LockCommand } from './commands.ts';
 import { exitCodeOf, ProgramGroup } from './program-group.ts';
 import { tell } from './print.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
-/** How long what a program leaves behind may take to end before it is killed. */
+/** The time between SIGTERM and SIGKILL for the processes that the child leaves behind. */
 const LEFT_BEHIND_MS = 1000;
-const WORTH_TELLING_MS = 1000;
-/** Of the time that a program may take to end, for the killing. */
-const KILL_MS = 30;
-/** When the lock was taken away: `quorate locks --release` keeps it for so long, and somewhat longer. */
-const TAKEN_MS = 0.7 * TAKEOVER_MS;
+const REPORT_WAIT_AFTER_MS = 1000;
+/** Shares of the lease duration. A longer grace period would make a stall of half the lease stop the child. */
+const GRACE = 0.16;
+const POLL = 0.01;
 
 export async function runLockCommand(command: LockCommand): Promise<number> {
   const work = new LockedWork(command, realEnv);
-  // before the lock was asked for there is nothing to give back
+  // Until the lock is requested, there is nothing to release.
   let onSignal = (signal: NodeJS.Signals): void => process.exit(exitCodeOf(signal));
   const listener = (signal: NodeJS.Signals): void => onSignal(signal);
   for (const signal of SIGNALS) process.on(signal, listener);
-  // a holder that is stopped from the keyboard would only lose its lock
+  // Ctrl-Z would suspend the renewals, but not the child.
   process.on('SIGTSTP', () => undefined);
-  const guest = await startGuest({ ...command, quorumMs: command.waitMs ?? 0 }, guestTimes(command.takeoverMs));
+  const guest = await startGuest({ ...command, quorumMs: command.waitMs ?? 0 });
   onSignal = (signal) => work.onSignal(signal);
   try {
     return await work.run();
@@ -40,15 +39,15 @@ export async function runLockCommand(command: LockCommand): Promise<number> {
   }
 }
 
-/** Nothing for the mails of cron: there the exit code says it. */
-function tellPerson(text: string): void {
+/** Prints only on a terminal, because cron sends mail for any output. Scripts have the exit code. */
+function tellTerminal(text: string): void {
   if (process.stderr.isTTY) tell(text);
 }
 
 class LockedWork {
   readonly #command: LockCommand;
   readonly #env: Env;
-  readonly #giveUp: AbortController = new AbortController();
+  readonly #waiting: AbortController = new AbortController();
   #interruptedBy: NodeJS.Signals = 'SIGINT';
   #program: ProgramGroup | null = null;
   #ended: Promise<number> | null = null;
@@ -61,24 +60,24 @@ class LockedWork {
   onSignal(signal: NodeJS.Signals): void {
     if (this.#program !== null) return void this.#program.kill(signal);
     this.#interruptedBy = signal;
-    this.#giveUp.abort();
+    this.#waiting.abort();
   }
 
   async run(): Promise<number> {
     const { key, permits, isShared, ifAvailable, waitMs, busyCode } = this.#command;
     const options = {
       ifAvailable: ifAvailable || waitMs === 0,
-      signal: this.#giveUp.signal,
+      signal: this.#waiting.signal,
       ...(permits === undefined ? {} : { permits }),
       ...(isShared ? { mode: 'shared' as const } : {}),
       ...(waitMs === undefined || waitMs === 0 ? {} : { timeoutMs: waitMs }),
     };
-    const waiting = this.#env.setTimer(WORTH_TELLING_MS, () => tellPerson(`waiting for the lock ${key}`));
+    const waiting = this.#env.setTimer(REPORT_WAIT_AFTER_MS, () => tellTerminal(`waiting for the lock ${key}`));
     try {
       return await withLock(key, options, (hold: Hold | null) => {
         waiting.cancel();
         if (hold === null) {
-          tellPerson(`the lock ${key} is not free`);
+          tellTerminal(`the lock ${key} is not free`);
           return busyCode;
         }
         this.#ended = this.#runUnder(hold);
@@ -88,61 +87,57 @@ class LockedWork {
       if (hasCode(error, 'aborted')) return exitCodeOf(this.#interruptedBy);
       const { message } = error as Error;
       if (hasCode(error, 'timeout')) {
-        tellPerson(message);
+        tellTerminal(message);
         return busyCode;
       }
       if (this.#ended === null) throw new CommandError('unreachable', message, error);
-      // not before: a write to a pipe that is full holds up this thread, which has yet to kill the program
-      return await this.#ended.finally(() => tell(message));
+      return await this.#ended;
     } finally {
       waiting.cancel();
     }
   }
 
   async #runUnder(hold: Hold): Promise<number> {
-    const program = new ProgramGroup(this.#env, this.#command.run, { QUORATE_LOCK_TOKEN: hold.token });
+    const program = new ProgramGroup(this.#env, this.#command.run, { QUORATE_LOCK_TOKEN: String(hold.token) });
     this.#program = program;
-    const forget = endWhenLost(program, hold, guestTimes(this.#command.takeoverMs), this.#env);
+    const stopWatching = endBeforeExpiry(program, hold, this.#command.leaseMs, this.#env);
     const code = await program.ended;
     await program.end(LEFT_BEHIND_MS);
     program.close();
-    forget();
+    // The message must wait until the child is gone: a write to a full pipe would block the thread that kills it.
+    if (stopWatching()) tell(`stopped the command, because the lock ${this.#command.key} could not be kept`);
     return code;
   }
 }
 
 /**
- * Ends the program when the lock is lost, and at once when this process stood still for so long that others may have
- * it.
+ * Sends SIGTERM when the hold is about to run out or is lost, and SIGKILL at its deadline at the latest. Returns a
+ * function that stops watching and tells whether the child was signalled.
  */
-export function endWhenLost(
+export function endBeforeExpiry(
   program: Pick<ProgramGroup, 'end'>,
   hold: Pick<Hold, 'remainingMs' | 'signal'>,
-  { beatMs, stopMs }: LockTimes,
+  leaseMs: number,
   env: Env,
-): () => void {
-  // only the clock of the system shows a sleep
-  const countDown = (): (() => number) => {
-    const [leftMs, nowMs, systemMs] = [hold.remainingMs() + stopMs - KILL_MS, env.now(), env.systemTime()];
-    return () => leftMs - Math.max(env.now() - nowMs, env.systemTime() - systemMs);
-  };
-  let left = countDown();
+): () => boolean {
+  const graceMs = GRACE * leaseMs;
+  // A hold that is lost reports 0, so the last deadline is kept here.
+  let deadline = new Deadline(env, hold.remainingMs());
+  let isEnding = false;
   const end = (): void => {
-    const leftMs = Math.max(0, left());
-    // lost before its time was over
-    const isTaken = leftMs > stopMs;
-    void program.end(isTaken ? Math.min(leftMs, TAKEN_MS) : leftMs);
+    if (!isEnding) void program.end(Math.max(0, Math.min(graceMs, deadline.remainingMs())));
+    isEnding = true;
   };
-  const look = (): void => {
-    // 0 does not say since when
-    if (hold.remainingMs() > 0) left = countDown();
-    else if (left() < 0) return end();
-    timer = env.setTimer(beatMs, look);
+  const poll = (): void => {
+    deadline = new Deadline(env, hold.remainingMs());
+    if (deadline.remainingMs() <= graceMs) end();
+    else timer = env.setTimer(POLL * leaseMs, poll);
   };
-  let timer = env.setTimer(beatMs, look);
+  let timer = env.setTimer(POLL * leaseMs, poll);
   hold.signal.addEventListener('abort', end);
   return () => {
     timer.cancel();
     hold.signal.removeEventListener('abort', end);
+    return isEnding;
   };
 }

@@ -18,7 +18,7 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
   const isInterrupted = new Promise<void>((resolve) => {
     for (const signal of SIGNALS) process.once(signal, () => resolve());
   });
-  const guest = await startGuest(asked, undefined, bucketsOf);
+  const guest = await startGuest(asked, bucketsOf);
   try {
     const page = await serveObserver(guest.node, guest.by, { ...serve, actions: mayAct });
     process.stdout.write(json ? `${JSON.stringify({ url: page.url })}\n` : `${page.url}\n`);

@@ -1,8 +1,9 @@
 /**
- * The arguments of the command: one table, from which they are parsed, checked and described. Whatever can be checked
- * without starting anything is checked here, so that no work begins on a wrong argument.
+ * The options of all commands. One table drives parsing, validation and the help text. Arguments are validated before
+ * anything is started.
  */
 import { parseArgs } from 'node:util';
+import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import type {
   AskCommand,
@@ -50,11 +51,11 @@ const ASK: readonly CommandName[] = ['lock', ...ANSWERED];
 
 export interface OptionRow {
   readonly name: string;
-  /** What stands for its value in the usage; without one it is a flag. */
+  /** The placeholder for its value in the help text. An option without it is a flag. */
   readonly value?: string;
   readonly help: string;
   readonly commands: readonly CommandName[];
-  /** Says what is wrong with a value. */
+  /** Returns the problem with an invalid value. */
   readonly check?: (value: string) => string | undefined;
 }
 
@@ -148,20 +149,20 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   { name: 'skip-stopped', help: 'leave out buckets that no node runs, instead of failing', commands: ['backup'] },
   { name: 'if-available', help: 'do not wait for the lock', commands: ['lock'] },
-  { name: 'shared', help: 'hold the lock together with others that say so', commands: ['lock'] },
+  { name: 'shared', help: 'take a shared lock, which excludes only exclusive holders', commands: ['lock'] },
   {
     name: 'permits',
     value: 'N',
-    help: 'hold the lock together with N - 1 others at most: a semaphore',
+    help: 'use the lock as a semaphore with N permits',
     commands: ['lock'],
     check: whole(1, 999_999_999),
   },
   {
-    name: 'takeover',
+    name: 'lease',
     value: 'MS',
-    help: 'others get the lock so long after this machine was last heard (default: 1000)',
+    help: `if this machine fails, the lock is free after this time (default: ${LEASE_MS_DEFAULT})`,
     commands: ['lock'],
-    check: whole(500, 30_000),
+    check: whole(LEASE_MS_MIN, 3_600_000),
   },
   {
     name: 'conflict-exit-code',
@@ -173,10 +174,10 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'release',
     value: 'NAME',
-    help: 'take it away from who has it; only with --force, as work may be cut short',
+    help: 'take it away from its holder; needs --force, because it interrupts work',
     commands: LIST,
   },
-  { name: 'force', help: 'do release it, which takes the takeover time of its holder', commands: LIST },
+  { name: 'force', help: 'confirm --release, which takes as long as the lease of the holder', commands: LIST },
   {
     name: 'serve',
     value: '[HOST:]PORT',
@@ -222,13 +223,13 @@ function parseValues(args: readonly string[]): { values: Values; positionals: re
       typeof parseValues
     >;
   } catch (error) {
-    // Node's own words name the argument; only their first sentence is ours to pass on.
+    // The first sentence of Node's message names the argument. The rest does not apply to this command.
     const [first = ''] = (error as Error).message.split(/(?<=')\. |\n/);
     return refuse(first.replace(/\.$/, ''));
   }
 }
 
-/** Refuses options that do not belong to the command, and values that cannot be right. */
+/** Rejects invalid values, and options that do not belong to the command. */
 function checkValues(command: CommandName, values: Values): void {
   for (const { name, commands, check } of OPTIONS) {
     const value = values[name];
@@ -261,7 +262,7 @@ function parseNumber(given: readonly string[]): number | 'next' {
 const replChoice = (values: Values): boolean | undefined =>
   values['repl'] === true ? true : values['no-repl'] === true ? false : undefined;
 
-/** What the arguments ask for. Throws `usage`. */
+/** @throws `usage` */
 export function parseCommand(args: readonly string[]): Command {
   const { values, positionals } = parseValues(args);
   if (values['help'] === true || positionals[0] === 'help') return { command: 'help' };
@@ -327,7 +328,7 @@ const asking = (values: Values): AskedNode & { readonly json: boolean } => ({
 });
 
 function parseLock([key = '', ...run]: readonly string[], values: Values, args: readonly string[]): LockCommand {
-  // without the two dashes an option of the program would be taken for one of ours
+  // Without `--`, the options of the child would be parsed as options of quorate.
   const isSeparate = run.length > 0 && args.indexOf('--') === args.length - run.length - 1;
   if (key === '' || !isSeparate) refuse('lock takes a name and a command: quorate lock NAME -- COMMAND ...');
   const [permits, wait] = [text(values, 'permits'), text(values, 'wait')];
@@ -340,7 +341,7 @@ function parseLock([key = '', ...run]: readonly string[], values: Values, args: 
     isShared: values['shared'] === true,
     ifAvailable: values['if-available'] === true || Number(wait) === 0,
     waitMs: wait === undefined ? undefined : Number(wait),
-    takeoverMs: Number(values['takeover'] ?? 1000),
+    leaseMs: Number(values['lease'] ?? LEASE_MS_DEFAULT),
     busyCode: Number(values['conflict-exit-code'] ?? EXIT_CODES.notFree.code),
   };
 }

@@ -1,4 +1,4 @@
-/** The help text, made from the tables of options and exit codes. */
+/** The help text, generated from the tables of options and exit codes. */
 import { EXIT_CODES } from './exit-codes.ts';
 import { COMMANDS as ALL_COMMANDS, OPTIONS } from './options.ts';
 
@@ -21,13 +21,12 @@ const COMMANDS: readonly (readonly [form: string, help: string])[] = [
 ];
 
 const LOCK: readonly string[] = [
-  'lock ends with the exit code of COMMAND: 128 + n when signal n ended it, 127 when it is not found, 126 when it',
-  'cannot be run. COMMAND has the fencing token in QUORATE_LOCK_TOKEN, and the standard streams, but no terminal to',
-  'ask for a password. The lock is free when COMMAND has ended; what it leaves behind in its process group is ended',
-  'first. When no quorum hears this machine for 0.6 of the --takeover time the lock is lost: the group gets SIGTERM',
-  'and, before anybody else has the lock, SIGKILL. It is killed, too, when quorate is killed, but not where there is',
-  'no sh, nor what has left its session (setsid, daemons) or runs as another user (sudo). While quorate itself is',
-  'stopped (SIGSTOP) nobody ends COMMAND: have it write with its token where that matters.',
+  'lock exits with the exit code of COMMAND: 128 + n after signal n, 127 if it is not found, 126 if it cannot be run.',
+  'COMMAND gets the fencing token in QUORATE_LOCK_TOKEN. It inherits the standard streams, but has no controlling',
+  'terminal. When it exits, the rest of its process group is stopped and the lock is released. If the lease is not',
+  'renewed for 0.7 of --lease, the group gets SIGTERM, and then SIGKILL before another node can get the lock. The',
+  'group is also killed if quorate is killed; that needs sh, and misses daemons (setsid) and other users (sudo).',
+  'While quorate is paused (SIGSTOP), COMMAND keeps running. Use the token to protect its writes.',
   '',
 ];
 
@@ -36,7 +35,7 @@ function table(rows: readonly (readonly [string, string])[]): string[] {
   return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`);
 }
 
-/** The shorter of the list of commands and the list of the others. */
+/** Lists the commands that take an option, or those that do not if that list is shorter. */
 function belonging(commands: readonly string[]): string {
   const others = ALL_COMMANDS.filter((command) => !commands.includes(command));
   return commands.length <= others.length + 1 ? commands.join(', ') : `not ${others.join(', ')}`;

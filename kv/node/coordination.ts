@@ -16,7 +16,7 @@ import { incarnationAt } from './incarnation.ts';
 
 export interface LockSettings {
   readonly leaseMs: number;
-  /** Set by `quorate lock`, whose child process may outlive it. */
+  /** Work under this node's locks can outlive its OS process, as the child of `quorate lock` can. */
   readonly leavesChildren?: boolean;
 }
 
