@@ -106,8 +106,8 @@ export async function once<T>(
 }
 
 /** The result is stored as `{ value }`, because a register cannot contain null. */
-function unbox<T>(stored: Versioned | null): T {
-  return (stored?.value as { readonly value: T }).value;
+function unbox<T>(stored: Versioned): T {
+  return (stored.value as { readonly value: T }).value;
 }
 
 function readResult(at: Scheduler, key: RegisterKey, signal: AbortSignal): Promise<Versioned | null> {
@@ -127,6 +127,6 @@ async function storeResult<T>(
   const { current } = await retryUntilAvailable(at, signal, () =>
     registersAt(at).change(key, (stored) => (stored === null ? box : KEEP)),
   );
-  if (encoded.ok) return unbox(current);
+  if (encoded.ok) return unbox(current as Versioned);
   throw coordinationError('once_result_unstorable', 'applied', { name: describeValue(name), detail: encoded.message });
 }
