@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { kv, Paxtor, type Quorate } from 'quorate';
+import { kv, Paxtor, type Hold, type Quorate } from 'quorate';
 import { GenServer, Next, type Call, type CallResult, type From, type InitResult } from 'quorate/supervisors';
 import { onThreeNodes } from '../three-nodes.ts';
 
@@ -19,7 +19,7 @@ class Visits extends GenServer<number, Call<'visit', number>> {
   }
 
   override async handleCall(_visit: 'visit', _from: From<number>, count: number): Promise<CallResult<number, number>> {
-    await kv.set('visits', count + 1, { holding: Paxtor.hold() });
+    await kv.set('visits', count + 1, { holding: Paxtor.hold() as Hold });
     return Next.reply(count + 1, count + 1);
   }
 }

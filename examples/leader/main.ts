@@ -1,17 +1,17 @@
-/** One of three nodes leads, and the others see which. When it resigns, ends or is cut off, the next one leads. */
+/** Leader election among three nodes. When the leader resigns, exits or is partitioned, the next candidate leads. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { leader } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 
 async function follow(name: string, signal: AbortSignal): Promise<void> {
-  for await (const { node, value } of leader.observe<{ url: string }>('dispatcher', { signal }))
-    console.log(`${name} sends its orders to ${node}, ${value.url}`);
+  for await (const current of leader.observe<{ url: string }>('dispatcher', { signal }))
+    if (current !== null) console.log(`${name} sends its orders to ${current.node}, ${current.value.url}`);
 }
 
 async function lead(name: string, url: string): Promise<void> {
   await using leadership = await leader.campaign('dispatcher', { url });
   console.log(`${name} leads`);
-  // it aborts when somebody else may lead: what only one may do has to end then
+  // The signal aborts before another node can lead. Pass it to all work that only the leader may do.
   await delay(300, null, { signal: leadership.hold.signal });
 }
 
