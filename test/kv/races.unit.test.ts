@@ -24,7 +24,7 @@ test('once: work whose result cannot be stored is done all the same, and its cal
     assert.equal(await n2.run(migrate), null);
   }));
 
-test('once: what a node that was cut off says late is the result of nobody', () =>
+test('once: if a partitioned node stores its result first, the caller that took over returns that result too', () =>
   simulate({}, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     let runs = 0;
@@ -32,11 +32,14 @@ test('once: what a node that was cut off says late is the result of nobody', () 
     await n1.run(() => void migrate(100).catch(() => undefined));
     await cluster.until(() => runs === 1);
     cluster.cut('n1');
-    await n2.run(() => void migrate(30_000));
+    let second: number | undefined;
+    await n2.run(() => void migrate(30_000).then((value) => (second = value)));
     await cluster.until(() => runs === 2);
     cluster.heal();
     await cluster.advance(10_000);
-    assert.equal(await n3.run(() => migrate(0)), 2);
+    const third = await n3.run(() => migrate(0));
+    await cluster.until(() => second !== undefined);
+    assert.deepEqual([second, third, runs], [1, 1, 2]);
   }));
 
 class Visits extends GenServer<number, Call<'visit', number>> {

@@ -63,5 +63,5 @@ test('no more than a hundred runs by hand wait', () =>
       await cluster.advance(50);
       aborting.abort();
     }
-    assert.deepEqual(codes.slice(100), ['aborted', 'system_limit', 'system_limit']);
+    assert.deepEqual(codes.slice(100), ['aborted', 'overloaded', 'overloaded']);
   }));
