@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
-import { LOCK_SERVER } from '../../../kv/locks/messages.ts';
+import { LOCK_SERVER } from '../../../kv/coordination/service/messages.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
@@ -21,7 +21,6 @@ const MASSES: Readonly<Record<string, (owner: Self) => Promise<unknown>>> = {
   'keys that end with a process': ({ pid }) => putAll({ pid }),
   'keys that end with a key': ({ pid }) => PaxosKV.put('root', 0, { pid }).then(() => putAll({ key: 'root' })),
   'keys that end at the same time': () => putAll({ until: Date.now() + 1000 }),
-  'locks of a process that ends': (self) => Promise.all(KEYS.map((key) => Paxtor.lock(key, { self }))),
 };
 
 for (const [what, fill] of Object.entries(MASSES)) {
@@ -56,8 +55,7 @@ for (const [what, fill] of Object.entries(MASSES)) {
       const looking = look();
       // without one it would be among the long timers that are shortened above
       const options = { timeoutMs: 600_000 };
-      const left = async (): Promise<number> =>
-        (await PaxosKV.keys(options)).length + (await Paxtor.query(options)).length;
+      const left = async (): Promise<number> => (await PaxosKV.keys(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
       await looking;
       assert.ok(most > 0 && most < KEYS.length / 2, `${most} in one turn`);

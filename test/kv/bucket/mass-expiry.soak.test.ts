@@ -28,7 +28,7 @@ function erasesOf({ proposer }: BucketContext): number {
 }
 
 test('the keys of a node that is killed are shared out between the others, and few wait at a time', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await setAll(n1, { node: await n3.run((self) => self.node) });
     const buckets = [await bucketOf(n1), await bucketOf(n2)];
@@ -50,7 +50,7 @@ test('the keys of a node that is killed are shared out between the others, and f
   }));
 
 test('one that gets another lifetime before its turn stays', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });
@@ -63,7 +63,7 @@ test('one that gets another lifetime before its turn stays', () =>
   }));
 
 test('they go although the acceptors are restarted on the way', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });
@@ -77,7 +77,7 @@ test('they go although the acceptors are restarted on the way', () =>
   }));
 
 test('what a single member has seen ends none of them', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await setAll(n3, { pid: await n3.run((self) => self.spawn((own) => own.receive())) });
     const bucket = await bucketOf(n2);
@@ -87,7 +87,7 @@ test('what a single member has seen ends none of them', () =>
   }));
 
 test('nor does it try for ever, until the members that it reaches are others', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await n3.run((self) => PaxosKV.put('key', 0, { pid: self.spawn((own) => own.receive()) }));
     const bucket = await bucketOf(n2);
@@ -106,7 +106,7 @@ test('nor does it try for ever, until the members that it reaches are others', (
   }));
 
 test('chores that are not due yet hold none of them up', () =>
-  simulate({ nodes: 1, clusterSize: 1, locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });

@@ -8,7 +8,7 @@ import { Exit, type Pid } from '../../../runtime/index.ts';
 
 const KEYS = Array.from({ length: 2400 }, (_, i) => i);
 const QUARTER = KEYS.length / 4;
-const ONE_SEAT = { nodes: 2, clusterSize: 1, storage: 'disk', locks: false } as const;
+const ONE_SEAT = { nodes: 2, clusterSize: 1, storage: 'disk' } as const;
 
 async function putAll(cluster: TestCluster, optionsOf: (key: number) => PutOptions | undefined): Promise<void> {
   await cluster.node('n1').run(async () => {
@@ -45,7 +45,7 @@ for (const [what, happen] of Object.entries(MEANWHILE)) {
 }
 
 test('times that are far off are kept to the tenth of a second, also when one was put off', () =>
-  simulate({ nodes: 1, clusterSize: 1, locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const n1 = cluster.node('n1');
     const firstMs = cluster.now.getTime() + 1_500_000;
     await n1.run(() => kv.set('later', 0, { until: firstMs }));
@@ -67,7 +67,7 @@ async function restartInTurn(cluster: TestCluster): Promise<number> {
 }
 
 test('a member that merges does not take a key that has not come yet for gone', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     await cluster.node('n1').run(async () => {
       await Promise.all(
         KEYS.slice(0, 500).map((key) => PaxosKV.put(key, 0).then(() => PaxosKV.put([key], 0, { key }))),
@@ -80,7 +80,7 @@ test('a member that merges does not take a key that has not come yet for gone', 
   }));
 
 test('a key that another node has bound to a node goes also when no member has seen that go', () =>
-  simulate({ storage: 'disk', locks: false }, async (cluster) => {
+  simulate({ storage: 'disk' }, async (cluster) => {
     const n1 = cluster.node('n1');
     const other = await cluster.node('n2').run((self) => self.node);
     await n1.run(() => PaxosKV.put('key', 0, { node: other }));

@@ -24,7 +24,6 @@ test('invalid options are refused before anything starts', async () => {
     await refused({ join: ['"n1@127.0.0.1"'] }, { argument: 'join' });
     await refused({ founders: ['n1'] }, { argument: 'founders' });
     await refused({ buckets: 'sessions' as never }, { argument: 'buckets' });
-    await refused({ globalNames: 'no' as never }, { argument: 'globalNames' });
     await refused({ health: 9000 as never }, { argument: 'health' });
     await refused({ health: { prot: 1 } as never }, { condition: 'unknown_option', argument: 'prot' });
     await refused({ health: { port: '9000' as never } }, { argument: 'health.port' });

@@ -1,26 +1,14 @@
 /** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  Cluster,
-  kv,
-  PaxosKV,
-  Paxtor,
-  startQuorate,
-  waitForBucket,
-  withLock,
-  type Quorate,
-} from '../../../kv/index.ts';
-import { queueOf } from '../../../kv/locks/queue.ts';
+import { Cluster, kv, PaxosKV, startQuorate, waitForBucket, withLock, type Quorate } from '../../../kv/index.ts';
 import { within } from '../../../kv/server/waiting.ts';
 import { proposerName } from '../../../kv/server/bucket-names.ts';
-import { AGAIN, encodedLockKeyOf, MOVE, WHERE } from '../../../kv/coordination/singletons/messages.ts';
-import { askRunner } from '../../../kv/coordination/singletons/runners.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { realEnv } from '../../../runtime/env.ts';
-import { GenServer, resume, Supervisor, suspend } from '../../../supervisors/index.ts';
+import { resume, suspend } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
-import { eventually, PATIENT, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { PATIENT, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
 async function alone(cluster: InsideCluster): Promise<Quorate> {
   const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1 });
@@ -114,19 +102,6 @@ test('the watch of a prefix that is aborted without a quorum asks no more', () =
     await n1.run(() => stop.abort());
     await watching;
     assert.ok((await helpersInMinute()) < idle + 20);
-  }));
-
-test('who stands by for a singleton, and is taken for its runner, says to look again', () =>
-  withInside(async (cluster) => {
-    class Idle extends GenServer<undefined> {}
-    const { node } = await alone(cluster);
-    await node.run(async (self) => {
-      for (let i = 0; i < 2; i++) await Supervisor.startLink({ children: [Paxtor.childSpec('one', Idle.childSpec())] });
-      const queue = (): ReturnType<typeof queueOf> => queueOf(encodedLockKeyOf('test', 'one'), 10_000);
-      await eventually(async () => (await queue()).length === 2);
-      const { pid } = (await queue())[1] ?? assert.fail();
-      for (const question of [WHERE, MOVE]) assert.equal(await askRunner(self, pid, question, 20_000), AGAIN);
-    });
   }));
 
 test('a replacement is not done when the newcomer is lost before it votes', () =>

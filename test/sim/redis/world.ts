@@ -61,7 +61,7 @@ export class RedisWorld extends World {
     // each names them in an order of its own
     const storage = this.system.redis([...links.slice(place), ...links.slice(0, place)]);
     const buckets = [{ bucket: this.bucket, storage, sweepTimes: SWEEP_TIMES }];
-    return { clusterSize: 1, join: [], locks: false, globalNames: false, buckets };
+    return { clusterSize: 1, join: [], locks: false, buckets };
   }
 
   #execute(site: Site, server: SimulatedRedis, args: readonly string[]): Value {

@@ -20,7 +20,7 @@ const PATIENCE_MS = 60_000;
 /** How many were fetched at once. */
 async function mostAtOnce(count: number, bytes: number): Promise<number> {
   let most = 0;
-  await simulate({ storage: 'disk', locks: false }, async (cluster) => {
+  await simulate({ storage: 'disk' }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     cluster.crash(n3);
     await n1.run(() => Promise.all(Array.from({ length: count }, (_, i) => kv.set(i, 'x'.repeat(bytes)))));
@@ -40,7 +40,7 @@ test('large values are fetched few at a time, small ones many', async () => {
 });
 
 test('a member whose list cannot be read is asked again', (t) =>
-  simulate({ storage: 'disk', locks: false, seed: 1 }, async (cluster) => {
+  simulate({ storage: 'disk', seed: 1 }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     cluster.crash(n3);
     await n1.run(() => kv.set('key', 1));

@@ -5,15 +5,14 @@ import { test } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import { outcomeOf } from '../../../../kv/bucket/redis/upkeep.ts';
 import { kv, locks, PaxosKV, Paxtor, Versions, withLock, type StoreError } from '../../../../kv/index.ts';
-import { LOCK_BUCKET } from '../../../../kv/locks/messages.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { innerOf } from '../../../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
 
-const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72], locks: false } as const;
-const NEAR = { nodes: 3, latencyMs: [13, 17], locks: false } as const;
+const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72] } as const;
+const NEAR = { nodes: 3, latencyMs: [13, 17] } as const;
 const SEEDS = 3;
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const codeOf = ({ code }: StoreError): string => code;
@@ -150,7 +149,7 @@ test('who waits for another one on its key hears soon that there is no quorum', 
   }));
 
 test('a put whose time ran out together with that of the one it waited for stays undone', () =>
-  withSeeds({ nodes: 5, latencyMs: [0.3, 0.9], locks: false }, async (cluster) => {
+  withSeeds({ nodes: 5, latencyMs: [0.3, 0.9] }, async (cluster) => {
     await cluster.stop('n5'); // so that no put is a fast one, which may always have taken effect
     await cluster.advance(3000);
     const nodes = cluster.nodes.slice(0, 4);
@@ -266,19 +265,22 @@ test('a change that was slow long ago costs no waiter its place', () =>
     assert.deepEqual(served, [10_600, Infinity]);
   }));
 
-test('without a quorum who does not wait is refused behind a crowd too, and leaves nothing behind', () =>
+test('without a quorum, ifAvailable is refused even behind many waiters, and leaves no request behind', () =>
   simulate({}, async (cluster) => {
     const [node] = cluster.nodes;
     const refused = (): Promise<void> =>
       assert.rejects(withLock('lock', { ifAvailable: true }, String), { code: 'no_quorum' });
     cluster.cut(node);
-    await node.run(async (self) => {
-      for (let i = 0; i < 150; i++) withLock('lock', String).catch(codeOf);
+    let granted = 0;
+    await node.run(async () => {
+      for (let i = 0; i < 150; i++) withLock('lock', () => (granted += 1)).catch(codeOf);
       await refused();
       await sleep(30_000);
       for (let i = 0; i < 20; i++) await refused();
-      assert.equal(localBucket(innerOf(self).scheduler, LOCK_BUCKET)?.locks?.size, 150);
     });
+    cluster.heal();
+    await cluster.until(() => granted === 150);
+    assert.deepEqual(await node.run(() => Paxtor.query()), []);
   }));
 
 test('who comes just after an outage is not refused with a change that has waited through it', () =>

@@ -5,7 +5,7 @@ import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 
 test("the first put of a client that was idle is sure of its outcome, however the members' answers are spread", () =>
-  simulate({ seeds: 25, nodes: 4, clusterSize: 3, latencyMs: [1, 70], locks: false }, async (cluster) => {
+  simulate({ seeds: 25, nodes: 4, clusterSize: 3, latencyMs: [1, 70] }, async (cluster) => {
     for (let key = 0; key < 6; key++) {
       // the members forget a key, at ballots that the client has not heard of
       await cluster.node('n1').run(async () => {
