@@ -12,26 +12,26 @@ import {
   type Scheduler,
 } from '../../runtime/internal.ts';
 
-/** `name` describes a key, and `since` is a time in ISO format. */
+/** `key` describes a term, and `since` is a time in ISO format. */
 export interface CoordinationLogFields {
   lease_lost: { locks: number; silentMs: number };
   lease_expired: { peer: string };
-  lock_wait_stuck: { name: string; since: string; callSite: string };
-  lock_function_failed: { name: string; detail: string };
+  lock_wait_stuck: { key: string; since: string; callSite: string };
+  lock_function_failed: { key: string; detail: string };
   lock_holder_killed: { process: string };
-  singleton_stuck: { name: string; process: string; since: string; message: string | null };
-  singleton_killed: { name: string };
-  singleton_cast_lost: { name: string; detail: string };
-  cron_job_stuck: { name: string; tick: string; runner: string; since: string };
-  cron_run_died: { name: string; tick: string; runner: string };
+  singleton_stuck: { key: string; process: string; since: string; message: string | null };
+  singleton_killed: { key: string };
+  singleton_cast_lost: { key: string; detail: string };
+  cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
+  cron_run_died: { schedule: string; tick: string; runner: string };
   /** `last` is null if the ticks that were missed precede those that still run. */
-  cron_ticks_missed: { name: string; first: string; last: string | null };
-  cron_no_instance: { name: string };
-  cron_job_replaced: { name: string };
-  cron_plan_overridden: { name: string; differences: readonly string[] };
-  cron_clock_behind: { name: string; until: string };
-  cron_record_reset: { name: string };
-  cron_record_unusable: { name: string; detail: string };
+  cron_ticks_missed: { schedule: string; first: string; last: string | null };
+  cron_no_instance: { schedule: string };
+  cron_job_replaced: { schedule: string };
+  cron_plan_overridden: { schedule: string; differences: readonly string[] };
+  cron_clock_behind: { schedule: string; until: string };
+  cron_record_reset: { schedule: string };
+  cron_record_unusable: { schedule: string; detail: string };
 }
 
 export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
@@ -42,18 +42,18 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   lease_expired: warn((f) => `The lease of ${f.peer} has expired. Other nodes take over its locks and singletons.`),
   lock_wait_stuck: warn(
     (f) =>
-      `The request for the lock on ${f.name} at ${f.callSite} has been waiting since ${f.since} for a holder on the same thread. Locks are not reentrant: if the request is nested in that holder, pass the hold down instead.`,
+      `The request for the lock on ${f.key} at ${f.callSite} has been waiting since ${f.since} for a holder on the same thread. Locks are not reentrant: if the request is nested in that holder, pass the hold down instead.`,
   ),
-  lock_function_failed: warn((f) => `A function failed long after it had lost the lock on ${f.name}: ${f.detail}`),
+  lock_function_failed: warn((f) => `A function failed long after it had lost the lock on ${f.key}: ${f.detail}`),
   lock_holder_killed: error(
     (f) => `The isolated thread of ${f.process} was terminated, because it lost a lock while it was blocked.`,
   ),
   singleton_stuck: warn(
     (f) =>
-      `The singleton ${f.name} (${f.process}) has been ${f.message === null ? 'starting' : `handling ${f.message}`} since at least ${f.since}, and all calls wait for it. Add a timeout to what it awaits, or kill the process to restart it.`,
+      `The singleton ${f.key} (${f.process}) has been ${f.message === null ? 'starting' : `handling ${f.message}`} since at least ${f.since}, and all calls wait for it. Add a timeout to what it awaits, or kill the process to restart it.`,
   ),
-  singleton_killed: error((f) => `The singleton ${f.name} did not stop within its shutdown time and was killed.`),
-  singleton_cast_lost: error((f) => `Casts to the singleton ${f.name} were dropped: ${f.detail}`),
+  singleton_killed: error((f) => `The singleton ${f.key} did not stop within its shutdown time and was killed.`),
+  singleton_cast_lost: error((f) => `Casts to the singleton ${f.key} were dropped: ${f.detail}`),
   cron_job_stuck: warn(
     (f) =>
       `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Set the option timeoutMs, and do not block the event loop.`,
@@ -67,22 +67,22 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   cron_no_instance: warn(
     (f) =>
-      `cron.run is waiting, but no instance seems to run schedule ${f.name}. Start one, or delete the schedule with cron.remove.`,
+      `cron.run is waiting, but no instance seems to run schedule ${f.schedule}. Start one, or delete the schedule with cron.remove.`,
   ),
   cron_job_replaced: warn(
-    (f) => `Schedule ${f.name} was started twice on this thread. The newer job replaces the older.`,
+    (f) => `Schedule ${f.schedule} was started twice on this thread. The newer job replaces the older.`,
   ),
   cron_plan_overridden: info(
     (f) =>
-      `Another instance has started schedule ${f.name} with ${f.differences.join(', ')}. That applies to all instances until one starts with other settings.`,
+      `Another instance has started schedule ${f.schedule} with ${f.differences.join(', ')}. That applies to all instances until one starts with other settings.`,
   ),
   cron_clock_behind: error(
     (f) =>
-      `Schedule ${f.name} has already decided its ticks until ${f.until}, so a clock is or was wrong. To continue now, correct the clocks and call cron.remove.`,
+      `Schedule ${f.schedule} has already decided its ticks until ${f.until}, so a clock is or was wrong. To continue now, correct the clocks and call cron.remove.`,
   ),
-  cron_record_reset: error((f) => `The stored state of schedule ${f.name} was malformed and has been reset.`),
+  cron_record_reset: error((f) => `The stored state of schedule ${f.schedule} was malformed and has been reset.`),
   cron_record_unusable: error(
-    (f) => `Schedule ${f.name} cannot run, because its stored state cannot be used: ${f.detail}`,
+    (f) => `Schedule ${f.schedule} cannot run, because its stored state cannot be used: ${f.detail}`,
   ),
 };
 

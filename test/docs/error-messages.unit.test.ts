@@ -1,6 +1,7 @@
 /** The only test of the wording of thrown errors. Other tests assert `code` and `details`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
 import { STORAGE_ERRORS } from '../../kv/storage/error-messages.ts';
@@ -21,12 +22,16 @@ const SAMPLES: ErrorDetails = {
   argument: 'isolated',
   base: 'GenServer',
   bucket: 'sessions',
+  bytes: 20_000,
+  classId: 'User',
   command: 'quorate reset --data-dir /var/lib/app',
   copies: '',
   count: 31,
+  detail: 'a sample detail',
   errno: 'ENOENT',
   expected: 'true or false',
   exported: 'render',
+  expression: '0 6 * *',
   field: 'significant',
   found: 'a symbol',
   host: '10.0.0.1',
@@ -53,8 +58,10 @@ const SAMPLES: ErrorDetails = {
   received: '3',
   receiver: 'an agent',
   remedy: 'A sample remedy.',
+  requested: 'Room',
   requires: 'threads: 0',
   role: 'client',
+  running: 'User',
   server: 'Counter',
   short: 'n1',
   source: 'certs/node.pem',
@@ -80,7 +87,9 @@ function renderAll(table: ErrorTable): string {
 test('the messages of all errors match the snapshot', () => {
   assertSnapshot(
     'error-messages',
-    [RUNTIME_ERRORS, OTP_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, NODE_ERRORS].map(renderAll).join('\n\n'),
+    [RUNTIME_ERRORS, OTP_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, COORDINATION_ERRORS, NODE_ERRORS]
+      .map(renderAll)
+      .join('\n\n'),
   );
 });
 

@@ -1,6 +1,7 @@
 /** docs/errors.md has every code that an error of the package can have, and none that there is not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
 import { HEALTH_REASONS, NODE_LOG } from '../../kv/node/log-messages.ts';
@@ -11,13 +12,20 @@ import { RUNTIME_LOG } from '../../runtime/log-messages.ts';
 import { OTP_ERRORS } from '../../supervisors/error-messages.ts';
 import { readRepositoryTexts } from '../tooling/repository.ts';
 
-const TABLES: readonly ErrorTable[] = [RUNTIME_ERRORS, OTP_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, NODE_ERRORS];
+const TABLES: readonly ErrorTable[] = [
+  RUNTIME_ERRORS,
+  OTP_ERRORS,
+  STORAGE_ERRORS,
+  MEMBERSHIP_ERRORS,
+  COORDINATION_ERRORS,
+  NODE_ERRORS,
+];
 /** These codes belong to log lines, and docs/logging.md explains them. */
 const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table) => Object.keys(table)));
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
 const SOURCES =
-  /^(?:kv\/(?!cli|observe\/|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+  /^(?:kv\/(?!cli|coordination\/|observe\/|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
 
 /** Where those sources name a code: in a constructor call, in a `code` or `reason` field, or in a type or a list. */
 const PLACES: readonly RegExp[] = [
@@ -28,8 +36,8 @@ const PLACES: readonly RegExp[] = [
   /const (?:REFUSALS|NO_PEER_CERTIFICATE)\b[^=]*=([^;]*);/g,
 ];
 
-/** What is found there, and is no code: reasons of gaps and of lost locks, parts of messages. */
-const OTHERS: ReadonlySet<string> = new Set(['ended', 'silence', 'value', 'missed', 'forgotten', 'refused']);
+/** What is found there, and is no code: reasons of gaps, and parts of messages. */
+const OTHERS: ReadonlySet<string> = new Set(['value', 'missed', 'forgotten', 'refused']);
 
 function codesOf(source: string): string[] {
   const code = source.replace(/^ *(?:\/\/|\/?\*).*$/gm, '');

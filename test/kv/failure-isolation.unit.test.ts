@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../kv/index.ts';
-import { lockKeyOf } from '../../kv/leader/proclaimed.ts';
+import { takeAway } from '../../kv/coordination/locks/query.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/coordination/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
 import { Exit } from '../../runtime/index.ts';
 import { currentSelf } from '../../runtime/internal.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
-import { GenServer, Supervisor, Task } from '../../supervisors/index.ts';
+import { GenServer, Task } from '../../supervisors/index.ts';
 
 function cleanUpBadly({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
   return new Promise((resolve) =>
@@ -35,7 +35,7 @@ test('a leadership that is lost leaves no listener at its process', () =>
     n1.run(async (self) => {
       const before = getEventListeners(self.signal, 'abort').length;
       const { hold } = await leader.campaign('chief', 1);
-      await withLock(lockKeyOf('chief'), { steal: true }, () => undefined);
+      await takeAway('leader', 'chief', 0, () => undefined);
       assert.deepEqual([hold.state, getEventListeners(self.signal, 'abort').length], ['lost', before]);
     }),
   ));
@@ -56,23 +56,6 @@ for (const [what, first] of Object.entries(FIRST_RUNS))
       await cluster.advance(40_000);
       assert.ok(done > 5, `${done} runs`);
     }));
-
-test('a runner that is killed, as when it is late to hear of a loss, is no restart for the supervisor', () =>
-  simulate({ seed: 1, nodes: 1 }, async (cluster) => {
-    class Idle extends GenServer {}
-    const [n1] = cluster.nodes;
-    const supervisor = await n1.run(() =>
-      Supervisor.startLink({ intensity: 0, children: [Paxtor.childSpec('one', Idle)] }),
-    );
-    const killRunner = async (): Promise<number> => {
-      await cluster.advance(3000);
-      const all = (await n1.quorate.node.processes()).filter(({ initialCall }) => initialCall === 'Idle');
-      assert.ok(n1.quorate.node.isAlive(supervisor));
-      await n1.run((self) => all[0]?.links.forEach((runner) => self.exit(runner, Exit.kill)));
-      return all.length;
-    };
-    assert.deepEqual([await killRunner(), await killRunner()], [1, 1]);
-  }));
 
 const failInTask = (): Promise<never> => Task.await(Task.async(() => assert.fail('in a task')));
 

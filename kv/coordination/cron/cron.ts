@@ -47,7 +47,7 @@ function start(name: string, when: string | number | Date, job: Job, options: Sc
   if (!isServiceExpected(at)) throw coordinationError('no_lock_service', 'not-applied', {});
   const started = instances.get(at) ?? new Map<string, Started>();
   instances.set(at, started);
-  if (started.has(name)) log(at, { code: 'cron_job_replaced', name });
+  if (started.has(name)) log(at, { code: 'cron_job_replaced', schedule: name });
   started.get(name)?.stopping.abort();
 
   const stopping = new AbortController();
@@ -103,7 +103,7 @@ async function resume(name: string): Promise<void> {
  * run. Rejects with `unknown` if the schedule is removed meanwhile, or if a job requests a run that has to wait for it.
  */
 function run(name: string, options: { readonly signal?: AbortSignal } = {}): Promise<PastTick> {
-  const result = runAndWait(name, options, (at) => log(at, { code: 'cron_no_instance', name }));
+  const result = runAndWait(name, options, (at) => log(at, { code: 'cron_no_instance', schedule: name }));
   // A job may request its next run without awaiting the result.
   if (isInRunOf(name)) result.catch(() => undefined);
   return result;

@@ -104,7 +104,7 @@ export class Instance {
       } catch (error) {
         if (!hasCode(error, 'bad_frame')) ignoreStoreError(error);
         if (isReported || hasCode(error, 'aborted') || !isServiceExpected(this.#at)) continue;
-        log(this.#at, { code: 'cron_record_unusable', name: this.#spec.name, detail: (error as Error).message });
+        log(this.#at, { code: 'cron_record_unusable', schedule: this.#spec.name, detail: (error as Error).message });
         isReported = true;
       }
     }
@@ -206,10 +206,10 @@ export class Instance {
     const options = (Object.keys(own) as (keyof Plan)[]).filter((option) => plan[option] !== own[option]);
     if (options.length > 0 && !equalTerms(plan, this.#previous?.plan)) {
       const differences = options.map((option) => `${option} ${plan[option]} instead of ${own[option]}`);
-      log(this.#at, { code: 'cron_plan_overridden', name, differences });
+      log(this.#at, { code: 'cron_plan_overridden', schedule: name, differences });
     }
     // There is no way to tell which clock is right, and going back to the local one could run ticks twice.
     if (decidedMs > this.#at.env.systemTime() + LATE_MS && decidedMs !== this.#previous?.decidedMs)
-      log(this.#at, { code: 'cron_clock_behind', name, until: new Date(decidedMs).toISOString() });
+      log(this.#at, { code: 'cron_clock_behind', schedule: name, until: new Date(decidedMs).toISOString() });
   }
 }

@@ -56,7 +56,7 @@ export class ScheduleRegister {
       const after = step(before, at.env.systemTime());
       report = () => {
         if (before !== null && after !== null) logChanges(at, before, after);
-        else if (stored !== null && after !== null) log(at, { code: 'cron_record_reset', name });
+        else if (stored !== null && after !== null) log(at, { code: 'cron_record_reset', schedule: name });
       };
       // Only a write prevents an earlier attempt with an unknown outcome from taking effect later.
       return after === null || (after === before && !isUncertain) ? KEEP : after;
@@ -96,14 +96,15 @@ function logChanges(at: Scheduler, before: ScheduleRecord, after: ScheduleRecord
   for (const run of before.running)
     if (run.warnAtMs !== null && runOf(after, run)?.warnAtMs === null) {
       const since = new Date(run.startedMs).toISOString();
-      log(at, { code: 'cron_job_stuck', name, tick: run.id, runner: run.runner.node, since });
+      log(at, { code: 'cron_job_stuck', schedule: name, tick: run.id, runner: run.runner.node, since });
     }
   const added = after.past.filter((tick) => !before.past.includes(tick));
   for (const { id, outcome, node } of added)
-    if (outcome === 'died') log(at, { code: 'cron_run_died', name, tick: id, runner: node as string });
+    if (outcome === 'died') log(at, { code: 'cron_run_died', schedule: name, tick: id, runner: node as string });
   const missed = added.filter(({ outcome }) => outcome === 'missed');
   const first = firstUnrecorded(before, after) ?? missed[0]?.id;
-  if (first !== undefined) log(at, { code: 'cron_ticks_missed', name, first, last: missed.at(-1)?.id ?? null });
+  if (first !== undefined)
+    log(at, { code: 'cron_ticks_missed', schedule: name, first, last: missed.at(-1)?.id ?? null });
 }
 
 /** Returns the first tick that a change has missed, if there were too many for the record to contain it. */

@@ -36,7 +36,7 @@ export function warnIfStuck(at: Scheduler, key: RegisterKey, request: Promise<un
   if (hold?.timer !== null) return;
   const [origin, since] = [new Error('origin'), new Date(at.env.systemTime()).toISOString()];
   const warn = (): void =>
-    log(at, { code: 'lock_wait_stuck', name: describeValue(nameInKey(key)), since, callSite: callSiteOf(origin) });
+    log(at, { code: 'lock_wait_stuck', key: describeValue(nameInKey(key)), since, callSite: callSiteOf(origin) });
   const timer = (hold.timer = at.env.setTimer(STUCK_MS, warn, true));
   const cancel = (): void => {
     timer.cancel();

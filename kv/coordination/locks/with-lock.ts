@@ -189,7 +189,7 @@ class LockScope {
   }
 
   #logLateFailure({ key }: Hold, error: unknown): void {
-    log(this.#at, { code: 'lock_function_failed', name: describeValue(key), detail: messageOf(error) });
+    log(this.#at, { code: 'lock_function_failed', key: describeValue(key), detail: messageOf(error) });
   }
 }
 

@@ -85,7 +85,7 @@ class SingletonName implements NameRegistry {
     inTurn(self, { via: this, name }, cast, sendAs(self), (error) => {
       if (loggedErrors.has(Object(error) as object)) return;
       loggedErrors.add(Object(error) as object);
-      log(at, { code: 'singleton_cast_lost', name: describeValue(name), detail: messageOf(error) });
+      log(at, { code: 'singleton_cast_lost', key: describeValue(name), detail: messageOf(error) });
     });
   }
 

@@ -184,7 +184,7 @@ class Runner {
       exitReason = exit?.reason ?? Exit.killed;
     }
     if (exitReason === Exit.killed && shutdown !== 'brutalKill')
-      log(this.#at, { code: 'singleton_killed', name: describeValue(key) });
+      log(this.#at, { code: 'singleton_killed', key: describeValue(key) });
     return reason;
   }
 

@@ -70,6 +70,6 @@ function checkProgress(at: Scheduler, singleton: RunningSingleton): void {
     const last = server?.lastMessage;
     const message = pid === null ? null : describeValue(isTuple(last) ? last.at(-1) : last, 200);
     const since = new Date(before.sinceMs).toISOString();
-    log(at, { code: 'singleton_stuck', name: describeValue(key), process: (pid ?? runner).toString(), since, message });
+    log(at, { code: 'singleton_stuck', key: describeValue(key), process: (pid ?? runner).toString(), since, message });
   }
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { COORDINATION_LOG, type CoordinationLogFields } from '../../../kv/coordination/log-messages.ts';
 import { STORE_LOG_CODES, type StoreLogCode } from '../../../kv/server/cast.ts';
 import {
   HEALTH_REASONS,
@@ -193,6 +194,31 @@ const NODE: Samples<NodeLogFields> = {
   variables_ignored: [{ variables: ['QUORATE_NAME'] }],
 };
 
+const key = { key: '"orders"' };
+const since = { since: '2030-03-01T12:00:00.000Z' };
+const schedule = { schedule: 'report' };
+const tick = 'report 2030-03-01T12:00:00.000Z';
+
+const COORDINATION: Samples<CoordinationLogFields> = {
+  lease_lost: [{ locks: 3, silentMs: 4400 }],
+  lease_expired: [{ peer: 'n2@db2' }],
+  lock_wait_stuck: [{ ...key, ...since, callSite: 'pay (orders.js:8:5)' }],
+  lock_function_failed: [{ ...key, ...detail }],
+  lock_holder_killed: [{ process }],
+  singleton_stuck: [null, '"add"'].map((message) => ({ ...key, ...since, process, message })),
+  singleton_killed: [key],
+  singleton_cast_lost: [{ ...key, ...detail }],
+  cron_job_stuck: [{ ...schedule, ...since, tick, runner: 'n2@db2' }],
+  cron_run_died: [{ ...schedule, tick, runner: 'n2@db2' }],
+  cron_ticks_missed: [tick, null].map((last) => ({ ...schedule, first: tick, last })),
+  cron_no_instance: [schedule],
+  cron_job_replaced: [schedule],
+  cron_plan_overridden: [{ ...schedule, differences: ['<difference>'] }],
+  cron_clock_behind: [{ ...schedule, until: since.since }],
+  cron_record_reset: [schedule],
+  cron_record_unusable: [{ ...schedule, ...detail }],
+};
+
 const HEALTH: Samples<HealthReasonFields> = {
   ...CONDITIONS,
   ...failures,
@@ -224,7 +250,12 @@ function render<Fields>(table: LogTable<Fields>, samples: Samples<Fields>): Rend
   });
 }
 
-const lines = [...render(RUNTIME_LOG, RUNTIME), ...render(APPLICATION_LOG, APPLICATION), ...render(NODE_LOG, NODE)];
+const lines = [
+  ...render(RUNTIME_LOG, RUNTIME),
+  ...render(APPLICATION_LOG, APPLICATION),
+  ...render(NODE_LOG, NODE),
+  ...render(COORDINATION_LOG, COORDINATION),
+];
 // The conditions are health reasons too, with the same texts as in the log.
 const reasons = render(HEALTH_REASONS, HEALTH).filter(({ code }) => !(code in CONDITIONS));
 

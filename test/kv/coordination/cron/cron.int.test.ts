@@ -229,7 +229,7 @@ test('a job that exceeds its timeout is aborted and fails, and starting its name
     const count = first.length;
     await eventually(() => second.length >= 6);
     assert.equal(first.length, count);
-    assert.ok(cluster.logged.has('cron_job_replaced', { name: 'job' }));
+    assert.ok(cluster.logged.has('cron_job_replaced', { schedule: 'job' }));
   });
 });
 
@@ -337,7 +337,7 @@ test('a due tick runs within seconds after the clock was set or the machine slep
     }
     aheadMs = 0;
     await startOn([quorate], {}, undefined, hourMs);
-    await eventually(() => cluster.logged.has('cron_clock_behind', { name: 'job' }));
+    await eventually(() => cluster.logged.has('cron_clock_behind', { schedule: 'job' }));
     // This is the remedy that the log line gives.
     await on(quorate, () => cron.remove('job'));
     const restarted = await startOn([quorate], {}, undefined, 500);
