@@ -1,7 +1,6 @@
 /** A member restarts or is replaced while each disk operation takes about 50 ms, and other nodes hold locks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LOCK_TIMES } from '../../kv/locks/times.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { drawParameters } from './cluster/parameters.ts';
 import { loadSystem, type QuorateOptions } from './cluster/system.ts';
@@ -9,7 +8,7 @@ import { World, type Site } from './cluster/world.ts';
 
 class WithLocks extends World {
   protected override optionsOf(site: Site): QuorateOptions {
-    return { ...super.optionsOf(site), locks: LOCK_TIMES };
+    return { ...super.optionsOf(site), locks: true };
   }
 }
 

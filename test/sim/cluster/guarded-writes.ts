@@ -1,28 +1,27 @@
 /**
- * Writes of holders to a register that their lock guards: in time, and late, as one makes them who woke up and does not
- * know that it lost the lock. Whatever the clocks did, the tokens order them.
+ * Writes of holders to a key that their lock guards. Some come late, like those of a holder that was paused and does
+ * not know that it has lost the lock. The tokens must order them, whatever the clocks did.
  */
-import { Violation } from '../invariants.ts';
 import type { Life } from '../../../kv/testing/life.ts';
-import type { PlannedAsk } from './lock-plan.ts';
+import { Violation } from '../invariants.ts';
 import type { Hold, Quorate } from './system.ts';
 import type { World } from './world.ts';
 
 export interface Writer {
-  readonly ask: PlannedAsk;
+  readonly name: string;
   readonly life: Life;
   readonly quorate: Quorate;
   readonly hold: Hold;
-  /** Nobody can have come after it: to be refused would be wrong. */
+  /** Whether no later holder can exist, so that the write must not be fenced. */
   readonly isLast: () => boolean;
 }
 
 export class GuardedWrites {
   readonly counts = { written: 0, fenced: 0 };
   readonly #world: World;
-  /** By the number of the lock: the highest token of a write that was answered. */
-  #highest: Map<number, string> = new Map();
-  readonly #open: Set<Writer> = new Set();
+  /** The highest token of an acknowledged write, by the key of the lock. */
+  #highest = new Map<unknown, number>();
+  readonly #open = new Set<Writer>();
 
   constructor(world: World) {
     this.#world = world;
@@ -32,46 +31,36 @@ export class GuardedWrites {
     return [...this.#open].filter(({ life }) => !life.isOver).length;
   }
 
-  /** The registers are gone, and what they remembered with them. */
+  /** After a reset, the keys no longer remember their tokens. */
   onDataLost(): void {
     this.#highest = new Map();
   }
 
-  /** It is open from now on: the run does not stop its node under it. */
   writeAfter(delayMs: number, writer: Writer): void {
     this.#open.add(writer);
-    writer.life.after(delayMs, '', () => this.write(writer));
+    const write = (): Promise<unknown> => this.#write(writer).then(() => this.#open.delete(writer));
+    writer.life.after(delayMs, '', () => writer.quorate.node.isStopping || writer.quorate.node.spawn(write));
   }
 
-  write(writer: Writer): void {
-    this.#open.add(writer);
-    writer.quorate.node.spawn(async () => {
-      await this.#write(writer);
-      this.#open.delete(writer);
-    });
-  }
-
-  async #write({ ask, hold, isLast }: Writer): Promise<void> {
+  async #write({ name, life, hold, isLast }: Writer): Promise<void> {
+    const world = this.#world;
     const { key, token, isExclusive, signal } = hold;
-    const unaware = { key, token, isExclusive, signal, state: 'held' } as Hold;
+    const unaware = { key, token, isExclusive, signal, state: 'held' } as const;
     const highest = this.#highest;
-    const before = highest.get(ask.key) ?? '';
+    const before = highest.get(key) ?? 0;
     try {
-      await this.#world.system.kv.set(`guarded by ${ask.key}`, ask.id, { holding: unaware });
+      await world.system.kv.set(`guarded by ${String(key)}`, name, { holding: unaware });
     } catch (error) {
-      if ((error as { readonly code?: string }).code !== 'fenced') return;
+      if ((error as { code?: string }).code !== 'fenced') return;
       this.counts.fenced += 1;
-      this.#world.note(ask.place, `write of ask ${ask.id} refused`, token);
-      if (isLast()) this.#world.fail(new Violation(`ask ${ask.id} has lock ${ask.key}, and its write was refused`));
+      world.note(life.machine.place, `write of ${name} is fenced`, String(token));
+      if (isLast()) world.fail(new Violation(`${name} holds lock ${String(key)}, but its write was fenced`));
       return;
     }
     this.counts.written += 1;
-    this.#world.note(ask.place, `write of ask ${ask.id}`, token);
+    world.note(life.machine.place, `write of ${name}`, String(token));
     if (highest !== this.#highest) return;
-    if (token < before)
-      this.#world.fail(
-        new Violation(`ask ${ask.id} wrote with the token ${token}, after ${before} had written under lock ${ask.key}`),
-      );
-    if (token > (this.#highest.get(ask.key) ?? '')) this.#highest.set(ask.key, token);
+    if (token < before) world.fail(new Violation(`${name} wrote with token ${token} after a write with ${before}`));
+    highest.set(key, Math.max(token, highest.get(key) ?? 0));
   }
 }

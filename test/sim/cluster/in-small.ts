@@ -23,6 +23,15 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/membership/transfer-client', 'FEW_CHANGES', '1000', 0),
   limit('kv/storage/journal', 'WASTE_BYTES_MIN', '4 * 2 ** 20', 1000),
   limit('kv/storage/checkpoint', 'BATCH_BYTES_MIN', '256 * 1024', 200),
+  limit('kv/coordination/service/lock-table', 'QUEUED_MAX', '200', 2),
+  limit('kv/coordination/service/lock-table', 'OPERATIONS_MAX', '128', 3),
+  limit('kv/coordination/service/server', 'SWEEP_AFTER_MS', '60_000', 1000),
+  // A run can put unreliable-registers.ts between the lock server and its backend.
+  {
+    module: 'kv/node/coordination',
+    from: 'new PaxosRegisters(at, LOCK_BUCKET)',
+    to: '(at.env.wrapRegisters ?? ((registers) => registers))(new PaxosRegisters(at, LOCK_BUCKET))',
+  },
   // one step a turn, and the next turn when a message could have come
   { module: 'kv/server/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
   { module: 'kv/server/turns', from: 'this.#env.yieldTurn(', to: '((work) => this.#env.setTimer(1, work, true))(' },

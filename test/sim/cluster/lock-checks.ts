@@ -1,190 +1,135 @@
-/**
- * What must hold of locks after every event, by what their holders believe and by what the members' tables say: one
- * holder, tokens that grow, and the order of the queue.
- */
-import type { KeyTable } from '../../../kv/storage/keys/key-table.ts';
-import { compareBallots, describeBallot, isLower, sameBallot, tokenOf } from '../../../kv/paxos/ballot.ts';
-import type { Ballot, Cell, KeyedEntry, Ticket } from '../../../kv/paxos/messages.ts';
-import { ticketsOf } from '../../../kv/paxos/tickets.ts';
-import { Violation } from '../invariants.ts';
+/** The safety of locks and roles as their holders see it: mutual exclusion, tokens, and the promise of `remainingMs`. */
+import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
 import type { Life } from '../../../kv/testing/life.ts';
-import type { LockParameters, PlannedAsk } from './lock-plan.ts';
-import type { Hold, Key } from './system.ts';
-import type { World } from './world.ts';
+import { Violation } from '../invariants.ts';
+import type { LockParameters } from './lock-plan.ts';
+import type { Hold } from './system.ts';
+import type { Site, World } from './world.ts';
 
 export interface Holder {
-  readonly ask: PlannedAsk;
+  readonly name: string;
+  /** What it holds, such as `lock 1` or `leader 0`. */
+  readonly resource: string;
   readonly life: Life;
-  readonly hold: Hold;
-  /** Its process has ended. */
-  readonly isOver: () => boolean;
-  /** True time until which nobody else can have the lock, as the holder was told last. */
+  /** Null for a `{ global }` name and a cron job. */
+  readonly hold: Hold | null;
+  /** Whether it still acts as the holder: its process is alive, or its function has not been told to stop. */
+  readonly isActive: () => boolean;
+  /** Default: 1. */
+  readonly permits?: number;
+  readonly isFenced?: boolean;
+  /** Whether `remainingMs` no longer binds, for a reason that only the workload knows. */
+  readonly isPromiseVoid?: () => boolean;
+}
+
+/** A steal removes the holders with lower tokens. While its token is unknown, it may have removed any holder. */
+export interface Steal {
+  readonly resource: string;
+  token: number | null;
+}
+
+interface Tracked extends Holder {
+  readonly permits: number;
+  readonly token: number;
+  /** The true time until which `remainingMs` has ruled out another holder. */
   promisedMs: number;
 }
 
-/** One who takes the lock from others: from when on, nobody knows before he has it. */
-export interface Steal {
-  readonly key: number;
-  token: string | null;
-}
-
-interface Grant {
-  readonly life: Ballot;
-  readonly token: Ballot;
-}
-
 export class LockChecks {
-  readonly steals: Set<Steal> = new Set();
+  readonly steals: Steal[] = [];
   readonly #world: World;
-  readonly #times: LockParameters['times'];
-  readonly #onGranted: () => void;
-  /** By the number of the lock: all that had it, in the order in which they got it. */
-  readonly #holders: Map<number, Holder[]> = new Map();
-  readonly #keys: Set<Key> = new Set();
-  readonly #seen: WeakSet<Cell> = new WeakSet();
-  readonly #grants: Map<Key, Map<string, Grant>> = new Map();
-  /** Grants that a member knows of, chosen or not. */
-  readonly #heardOf: Set<string> = new Set();
-  /** By owner and number of a ticket, the life that it was queued with: those with another one prove no order. */
-  readonly #firstLives: Map<string, Ballot> = new Map();
+  readonly #locks: LockParameters;
+  /** All holders so far, and those that are still active, by resource. */
+  readonly #holders = new Map<string, Tracked[]>();
+  readonly #active = new Map<string, readonly Tracked[]>();
+  /** A sleep shows only on the system clock, so a node whose clock was also set back may not notice it. */
+  readonly #stepped = new WeakSet<Life>();
+  readonly #slept = new WeakSet<Life>();
 
-  /** `onGranted`: some member was told that somebody got a lock. */
-  constructor(world: World, times: LockParameters['times'], onGranted: () => void) {
+  constructor(world: World, locks: LockParameters) {
     this.#world = world;
-    this.#times = times;
-    this.#onGranted = onGranted;
+    this.#locks = locks;
   }
 
-  onHeld(holder: Holder): void {
-    const { key } = holder.ask;
-    const holders = this.#holders.get(key) ?? [];
-    this.#holders.set(key, holders);
-    for (const other of holders) this.#compare(holder, other);
-    holders.push(holder);
+  onClockSet({ life }: Site): void {
+    if (life !== null) this.#stepped.add(life);
   }
 
-  look(): void {
-    for (const holders of this.#holders.values()) this.#exclusion(holders);
-    for (const site of this.#world.sites) {
-      const acceptor = this.#world.tableOf(site, this.#world.bucket);
-      if (acceptor?.active !== true) continue;
-      for (const [key, { cell, chosen }] of this.#entriesOf(acceptor.keys)) {
-        if (cell === null || this.#seen.has(cell)) continue;
-        if (chosen) this.#seen.add(cell);
-        this.#queue(key, ticketsOf(cell), chosen);
-      }
+  onHeld(given: Holder): void {
+    const { resource, life, hold } = given;
+    if (life.isOver) return;
+    const holder: Tracked = { permits: 1, ...given, token: hold?.token ?? 0, promisedMs: 0 };
+    const earlier = this.#holders.get(resource) ?? [];
+    this.#world.note(life.machine.place, `${holder.name} holds ${resource}`, String(holder.token));
+    this.#holders.set(resource, [...earlier, holder]);
+    this.#active.set(resource, [...(this.#active.get(resource) ?? []), holder]);
+    const problem = earlier.map((other) => this.#compare(holder, other)).find((found) => found !== null);
+    if (problem !== undefined) this.#world.fail(new Violation(`${describe(holder)} got ${resource}, ${problem}`));
+  }
+
+  /** Runs after every event. */
+  check(): void {
+    for (const { life } of this.#world.sites) if (life?.woke.wasAsleep === true) this.#slept.add(life);
+    for (const [resource, holders] of this.#active) {
+      const active = holders.filter((one) => !one.life.isOver && one.isActive());
+      if (active.length === 0) this.#active.delete(resource);
+      else if (active.length < holders.length) this.#active.set(resource, active);
+      const running = active.filter((one) => this.#isAccountable(one));
+      for (const one of running) this.#notePromise(one);
+      if (running.length > 1) this.#checkExclusion(running);
     }
   }
 
-  /** Going through a table packs all that is in it: after each event that is dear, and hides faults of the unpacked. */
-  #entriesOf(table: KeyTable): readonly KeyedEntry[] {
-    const found: KeyedEntry[] = [];
-    for (const key of this.#keys) {
-      const entry = table.peek(key);
-      if (entry !== undefined) found.push([key, entry]);
+  isHeld(resource: string): boolean {
+    return this.#active.has(resource);
+  }
+
+  #checkExclusion(running: readonly Tracked[]): void {
+    const newest = Math.max(...running.map(({ token }) => token));
+    const counted = running.filter((one) => one.token === newest || !this.#mayBeDisplaced(one));
+    if (counted.length <= Math.min(...counted.map(({ permits }) => permits))) return;
+    throw new Violation(`${counted.map(describe).join(' and ')} hold ${counted[0]?.resource} at once`);
+  }
+
+  #notePromise(holder: Tracked): void {
+    const remainingMs = (holder.hold?.remainingMs() ?? 0) / holder.life.machine.rate;
+    holder.promisedMs = Math.max(holder.promisedMs, this.#world.nowMs + remainingMs);
+  }
+
+  /** Returns what is wrong about a new holder, given an earlier one. */
+  #compare(holder: Tracked, other: Tracked): string | null {
+    if (holder.hold === null || (holder.permits > 1 && other.permits > 1)) return null;
+    if (holder.token === other.token) return `with the token of ${describe(other)}`;
+    if (holder.token < other.token) {
+      const mayBeLate = this.#mayBeDisplaced(holder) || !this.#isAccountable(holder);
+      return mayBeLate ? null : `after ${describe(other)} had a higher token`;
     }
-    if (found.length === table.size) return found;
-    for (const key of table.keys()) this.#keys.add(key);
-    return [...table];
+    const { life, hold, promisedMs } = other;
+    const isNodeEnding = life.isOver || this.#world.sites[life.machine.place]?.isStopping === true;
+    if (isNodeEnding || hold?.state === 'released' || other.isPromiseVoid?.() || this.#mayBeDisplaced(other))
+      return null;
+    const leftMs = promisedMs - this.#world.nowMs;
+    return leftMs > 0 ? `although ${describe(other)} was promised ${leftMs} ms more` : null;
   }
 
-  /** Whoever was queued first got it first. */
-  finish(): void {
-    if ((this.#world.parameters.locks?.steals ?? 0) > 0) return;
-    for (const grants of this.#grants.values()) {
-      const list = [...grants.values()];
-      list.sort((a, b) => compareBallots(a.token, b.token) || compareBallots(a.life, b.life));
-      for (const [i, { life, token }] of list.entries()) {
-        const before = list[i - 1];
-        if (before === undefined || isLower(before.life, life)) continue;
-        const [first, second] = [describeBallot(life), describeBallot(before.life)];
-        throw new Violation(`the ticket ${first} got the lock at ${describeBallot(token)}, after ${second} had it`);
-      }
-    }
+  /** A holder that was paused beyond its deadline continues until its timers have run. Timers do not count a sleep. */
+  #isAccountable({ life, hold }: Holder): boolean {
+    if (life.isFrozen || (this.#stepped.has(life) && (life.woke.wasAsleep || this.#slept.has(life)))) return false;
+    if ((hold?.remainingMs() ?? 0) > 0) return true;
+    const { stopMs, leaseMs } = leaseTimes(this.#locks.leasesMs[life.machine.place] as number);
+    return life.woke.atMs + (this.#slept.has(life) || life.woke.wasAsleep ? leaseMs : stopMs) <= this.#world.nowMs;
   }
 
-  /** Who has the lock now, as far as he knows and can act; those who lost it to a steal hear of it a little later. */
-  #believers(holders: readonly Holder[]): readonly Holder[] {
-    return holders.filter(
-      (one) =>
-        (one.hold.state === 'held' || one.hold.state === 'doubtful') &&
-        !one.isOver() &&
-        !one.life.isOver &&
-        !one.life.isFrozen &&
-        (one.hold.remainingMs() > 0 || this.#timersHaveRun(one.life)) &&
-        !this.#isFree(one),
-    );
-  }
-
-  /** Who stood still past his time acts on until his timer has run: that much is documented. */
-  #timersHaveRun({ woke }: Life): boolean {
-    const { stopMs, beatMs } = this.#times;
-    return woke.atMs + stopMs + (woke.wasAsleep ? beatMs : 0) <= this.#world.nowMs;
-  }
-
-  /** Only its token orders it with the others. */
-  #isFree({ ask, hold }: Holder): boolean {
-    if (ask.isFenced) return true;
-    for (const { key, token } of this.steals)
-      if (key === ask.key && (token === null || token > hold.token)) return true;
-    return false;
-  }
-
-  #exclusion(holders: readonly Holder[]): void {
-    if (holders.length === 0) return;
-    const believers = this.#believers(holders);
-    for (const one of believers) one.promisedMs = this.#world.nowMs + one.hold.remainingMs() / one.life.machine.rate;
-    if (believers.length <= Math.min(...believers.map(({ ask }) => ask.permits))) return;
-    throw new Violation(`${believers.map(describeHolder).join(' and ')} have lock ${believers[0]?.ask.key} at once`);
-  }
-
-  /** `other` had it before. */
-  #compare(holder: Holder, other: Holder): void {
-    if (holder.ask.permits > 1 && other.ask.permits > 1) return;
-    if (this.#isFree(holder) || this.#isFree(other)) return;
-    if (holder.hold.token <= other.hold.token)
-      throw new Violation(
-        `${describeHolder(holder)} got a token that does not exceed the one of ${describeHolder(other)}`,
-      );
-    const why = String(other.hold.signal.reason);
-    const wasLost =
-      why.includes('no quorum') || (why.includes('taken away') && this.#world.parameters.locks?.steals === 0);
-    const leftMs = other.promisedMs - this.#world.nowMs;
-    if (!wasLost || leftMs <= 0) return;
-    throw new Violation(
-      `${describeHolder(holder)} has a lock that ${describeHolder(other)} was promised ${leftMs} ms more`,
-    );
-  }
-
-  #hear(grant: string): void {
-    if (this.#heardOf.has(grant)) return;
-    this.#heardOf.add(grant);
-    this.#onGranted();
-  }
-
-  #queue(key: Key, tickets: readonly Ticket[], isChosen: boolean): void {
-    const grants = this.#grants.get(key) ?? new Map<string, Grant>();
-    this.#grants.set(key, grants);
-    let last: Ticket | null = null;
-    for (const ticket of tickets) {
-      const { life, token } = ticket;
-      if (token !== null) this.#hear(`${describeBallot(life)} ${describeBallot(token)}`);
-      const name = `${ticket.pid.key} ${ticket.id}`;
-      const firstLife = this.#firstLives.get(name) ?? life;
-      this.#firstLives.set(name, firstLife);
-      if (!isChosen || !sameBallot(life, firstLife)) continue;
-      if (token !== null) grants.set(describeBallot(life), { life, token });
-      if (last !== null && last.token === null && (token !== null || !isLower(last.life, life)))
-        throw new Violation(`the queue of a lock is out of order: ${tickets.map(describeTicket).join(', ')}`);
-      last = ticket;
-    }
+  /** Whether only its token orders it before later holders. */
+  #mayBeDisplaced({ isFenced, resource, token }: Tracked): boolean {
+    return isFenced || this.steals.some((steal) => steal.resource === resource && (steal.token ?? Infinity) > token);
   }
 }
 
-function describeHolder({ ask, life, hold }: Holder): string {
-  return `ask ${ask.id} on ${life.machine.name} (${hold.state}, token ${hold.token})`;
+function describe({ name, life, hold }: Holder): string {
+  return `${name} on ${life.machine.name}${hold === null ? '' : ` (${hold.state}, token ${hold.token})`}`;
 }
 
-function describeTicket({ life, token }: Ticket): string {
-  return `${describeBallot(life)} ${token === null ? 'waits' : `has it since ${tokenOf(token)}`}`;
+export function isHolding({ state }: Hold): boolean {
+  return state === 'held' || state === 'doubtful';
 }

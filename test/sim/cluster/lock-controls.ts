@@ -1,124 +1,111 @@
-/** Negative controls of locks: the rules 10.1 to 10.12 of PROTOCOL.md, each switched off. */
+/** Negative controls of leases and locks. Each one breaks a rule of PROTOCOL.md, 10. */
 import type { ClusterControl } from './controls.ts';
 
-function control(name: string, rule: string, module: string, from: string, to: string): ClusterControl {
-  return { name, rule, scenario: 'cluster/lock-takeovers', seedsMax: 20, replacements: [{ module, from, to }] };
+type Patch = readonly [module: string, from: string, to: string];
+
+function control(name: string, rule: string, scenario: string, ...patches: Patch[]): ClusterControl {
+  const replacements = patches.map(([module, from, to]) => ({ module: `kv/${module}`, from, to }));
+  return { name, rule, scenario: `cluster/${scenario}`, seedsMax: 60, replacements };
 }
 
+const OWN_LEASE = 'coordination/leases/own-lease';
+const WATCHER = 'coordination/leases/lease-watcher';
+
 export const LOCK_CONTROLS: readonly ClusterControl[] = [
-  {
-    ...control(
-      'steps-alike',
-      '10.1: tickets that are queued by one change have lives of their own',
-      'kv/paxos/tickets',
-      'proposer - (steps.length - 1 - i)',
-      'proposer',
-    ),
-    scenario: 'cluster/lock-crowds',
-  },
+  control('no-stop-time', 'a lease outlasts its deadline by the time that holders need to stop', 'locks/takeovers', [
+    'coordination/leases/times',
+    'validMs: 0.88',
+    'validMs: 0.97',
+  ]),
   control(
-    'lost-connection-counts',
-    '10.4: a node that is not heard keeps its locks for the takeover time',
-    'kv/bucket/acceptor/ticket-watch',
-    'if (!isLost || one.ticket.isFenced)',
-    'if (true)',
+    'wait-from-send',
+    'the wait for an expiry starts when the read has returned',
+    'locks/backend',
+    [
+      WATCHER,
+      'this.#observe(id, await this.#registers.read(',
+      'this.observeSince(this.#env.now(), id, await this.#registers.read(',
+    ],
+    [
+      WATCHER,
+      '#observe(id, found) {',
+      'observeSince(ms, id, found) { this.#observe(id, found, ms); } #observe(id, found, ms) {',
+    ],
+    [WATCHER, 'seenAtMs: this.#env.now()', 'seenAtMs: ms ?? this.#env.now()'],
   ),
-  {
-    ...control(
-      'next-server-counts',
-      '10.4: the beats of a later lock server of a node keep no ticket of the one before',
-      'kv/bucket/acceptor/ticket-watch',
-      'const peer = this.#peers.get(from.key);',
-      'for (const one of this.#peers.values()) if (placeOf(one.server) === placeOf(from)) one.heardMs = this.#clockMs; ' +
-        'const peer = this.#peers.get(from.key);',
-    ),
-    scenario: 'cluster/lock-servers',
-  },
+  control('deadline-from-reply', 'a deadline counts from when the renewal was sent', 'locks/backend', [
+    OWN_LEASE,
+    'return this.#lose(term);\n            this.#extend(term, deadline);',
+    'return this.#lose(term);\n            this.#extend(term, new Deadline(this.#env, validMs));',
+  ]),
+  control('expiry-unconditional', 'a lease is expired by compare-and-set', 'locks/backend', [
+    WATCHER,
+    'current?.version === version ? null : KEEP',
+    'null',
+  ]),
+  control('renewal-revives', 'a renewal does not create an expired lease again', 'locks/backend', [
+    OWN_LEASE,
+    'current?.value ?? KEEP',
+    'current?.value ?? this.#record()',
+  ]),
+  control('sleep-unnoticed', 'a deadline also counts the time that the machine has slept', 'locks/takeovers', [
+    'coordination/leases/times',
+    'this.#atSystemMs - this.#env.systemTime()',
+    'Infinity',
+  ]),
+  control('own-duration', 'a watcher waits for the duration that the lease states', 'locks/takeovers', [
+    WATCHER,
+    'const { leaseMs } = record;',
+    'const leaseMs = 1000;',
+  ]),
   control(
-    'base-of-one',
-    '10.5: a holder goes on only while a quorum hears its node',
-    'kv/locks/pulse',
-    'times[quorumSize(config.size) - 1]',
-    'times[0]',
+    'releases-early',
+    'a node that shuts down releases its lease after its holders have stopped',
+    'locks/takeovers',
+    [
+      'coordination/service/server',
+      'const notified = new Set();',
+      'const notified = new Set(); await this.#lease.release();',
+    ],
   ),
-  {
-    // only where answers take long
-    ...control(
-      'base-by-answers',
-      '10.5: a beat counts from when it was sent, and not from when it was answered',
-      'kv/locks/pulse',
-      'this.#sentMs.get(number)',
-      '[...this.#sentMs.values()].at(-1)',
-    ),
-    seedsMax: 60,
-  },
-  control(
-    'holders-go-on',
-    '10.6: a holder stops when no quorum has heard its node for the fence time',
-    'kv/locks/holds',
-    "this.#lose(entry, 'silence');\n            // it is given back",
-    'null;\n            // it is given back',
-  ),
-  control(
-    'doubts-untold',
-    '10.7: a member that has given a ticket up says so, and its answers do not count for it any more',
-    'kv/bucket/acceptor/ticket-watch',
-    'return this.#shared.table.doubts.get(placeOf(from))?.lives ?? [];',
-    'return [];',
-  ),
-  control(
-    'answers-of-all-epochs',
-    '10.8: in another configuration all members have to answer anew',
-    'kv/locks/pulse',
-    'config.members.map(() => -Infinity)',
-    'config.members.map(() => nowMs)',
-  ),
-  control(
-    'no-stop-time',
-    '10.9: the next one waits also for the time that it takes to stop the holder',
-    'kv/locks/times',
-    'stopMs * (1 - CLOCK_ERROR ** 2)',
-    '0',
-  ),
-  {
-    ...control(
-      'true-clocks',
-      '10.9: the next one waits for the slowest clock that a holder may have',
-      'kv/locks/times',
-      'const CLOCK_ERROR = 0.01;',
-      'const CLOCK_ERROR = 0;',
-    ),
-    seedsMax: 60,
-  },
-  {
-    ...control(
-      'guards-forgotten',
-      '10.10: a key refuses who comes with a lower token than the one that it remembers',
-      'kv/paxos/guard',
-      '(known.lock !== guard.lock || guard.token < known.token)',
-      'known.lock !== guard.lock',
-    ),
-    scenario: 'cluster/locks',
-  },
-  {
-    ...control(
-      'restarts-at-once',
-      '10.11: members that have forgotten all tickets wait until their holders have stopped',
-      'kv/membership/planner',
-      'delayMs: takeoverMs',
-      'delayMs: 0',
-    ),
-    scenario: 'cluster/memory-reset',
-  },
-  {
-    ...control(
-      'holders-make-way',
-      '10.12: a ticket that has got the lock meanwhile does not make way',
-      'kv/locks/changes',
-      'ticket.token === null && isLate(ticket)',
-      'isLate(ticket)',
-    ),
-    scenario: 'cluster/lock-crowds',
-    seedsMax: 60,
-  },
+  control('no-forced-write', 'the change after an unknown outcome always writes', 'locks/backend', [
+    'coordination/service/lock-table',
+    'lease), queue.isUncertain)',
+    'lease), false)',
+  ]),
+  control('process-continues', 'a process that has lost its lock exits', 'locks/takeovers', [
+    'coordination/locks/process-lock',
+    'innerOf(self).end(lockLostReason(name))',
+    'undefined',
+  ]),
+  control('global-continues', 'a process that has lost its { global } name exits', 'locks/roles', [
+    'coordination/global-names',
+    'innerOf(self).end(',
+    'void (',
+  ]),
+  control('singleton-continues', 'a singleton that has lost its lock is ended', 'locks/roles', [
+    'coordination/singletons/runner',
+    'this.#tree.endNow(lockLostReason(name));',
+    'return;',
+  ]),
+  control('suspicion-expires', 'only a fenced holder is removed before its lease has expired', 'locks/takeovers', [
+    'coordination/service/queue',
+    "'suspected' && isFenced",
+    "'suspected'",
+  ]),
+  control('queue-jumped', 'requests are granted in FIFO order', 'locks/calm', [
+    'coordination/service/queue',
+    'queue.push(entry);',
+    'queue.splice(queue.filter(({ token }) => token !== null).length, 0, entry);',
+  ]),
+  control('guards-forgotten', 'a key refuses a write with a lower token than it remembers', 'locks/calm', [
+    'paxos/guard',
+    '(known.lock !== guard.lock || guard.token < known.token)',
+    'known.lock !== guard.lock',
+  ]),
+  control('restarts-at-once', 'members that have lost all leases wait until the holders have stopped', 'memory-reset', [
+    'membership/planner',
+    'delayMs: leaseMs',
+    'delayMs: 0',
+  ]),
 ];

@@ -1,121 +1,136 @@
-/** Who asks for which lock in a run, how, for how long, and when he gives up. */
+/** Which locks and roles are requested in a run, in what way, for how long, and when the callers give up. */
 import type { Random } from '../../../kv/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 
-/** What a scenario says of its locks. */
 export interface LockSpec {
-  readonly asks: readonly [least: number, most: number];
-  /** One of these; default: TIMES. */
-  readonly times?: readonly LockTimes[];
-  /** They want one lock, some in bursts, do little, and most give up by a timeout. */
-  readonly isCrowd?: boolean;
-}
-
-/** The takeover time is the shortest that these allow. */
-interface LockTimes {
-  readonly beatMs: number;
-  readonly fenceMs: number;
-  readonly stopMs: number;
+  readonly requests: readonly [least: number, most: number];
+  /** Each machine gets one of these. Default: `LEASES_MS`. */
+  readonly leasesMs?: readonly number[];
+  /** All callers want one lock, some in bursts. They hold it briefly, and most of them time out. */
+  readonly isCrowd?: true;
+  /** Leaders, singletons, `{ global }` names, cron and once are used too. */
+  readonly hasRoles?: true;
+  /** The registers fail in every way that their interface allows (unreliable-registers.ts). It needs `isSmall`. */
+  readonly isBackendUnreliable?: true;
 }
 
 export interface LockParameters {
-  readonly asks: number;
+  readonly requests: number;
   readonly isCrowd: boolean;
+  readonly hasRoles: boolean;
   readonly keys: number;
-  readonly times: LockTimes;
-  /** Place of the machine whose clock is the slowest: whoever has a lock there stops last. */
+  /** By machine. */
+  readonly leasesMs: readonly number[];
+  /** Every node always holds a lock of its own. Otherwise an idle lease would end and hide a stranded request. */
+  readonly keepsLeases: boolean;
+  /** The machine with the slowest clock and the latest timers. */
   readonly slowest: number;
-  /** Share of those who take the lock from whoever has it, and of those who want it handed on at once (`fenced`). */
+  /** Shares of the requests. */
   readonly steals: number;
   readonly fenced: number;
+  /** Shares of the backend's operations and hints. */
+  readonly backendFaults: number;
+  readonly lostHints: number;
 }
 
-export interface PlannedAsk {
+/** `process` is `Paxtor.lock`. */
+export const LOCK_KINDS = ['process', 'withLock', 'withLocks'] as const;
+export const ROLE_KINDS = ['leader', 'singleton', 'global', 'once'] as const;
+export type RequestKind = (typeof LOCK_KINDS | typeof ROLE_KINDS)[number];
+
+export interface PlannedRequest {
   readonly id: number;
   readonly atMs: number;
   readonly place: number;
+  readonly kind: RequestKind;
+  /** `withLocks` also takes the next key. */
   readonly key: number;
-  /** In a process that then has the lock, or for a function. */
-  readonly kind: 'process' | 'function';
-  /** Among how many holders it bears to be; Infinity: shared. */
+  /** Infinity for a shared lock. */
   readonly permits: number;
-  readonly manner: 'wait' | 'ifAvailable' | 'steal';
+  readonly mode: 'wait' | 'ifAvailable' | 'steal';
   readonly isFenced: boolean;
   readonly holdMs: number;
   readonly timeoutMs: number;
-  readonly givesUp: GivingUp | null;
+  readonly cancel: Cancellation | null;
 }
 
-/** `abort` also ends the wait of a process; the others end the process itself, whether it waits or holds. */
-export interface GivingUp {
+/** `abort` ends only the wait. The others end the calling process, whether it waits or holds. */
+export interface Cancellation {
   readonly how: 'abort' | 'exit' | 'kill';
-  /** After the ask; null: when somebody is granted that lock, maybe he himself, and so many milliseconds later. */
-  readonly afterMs: number | null;
-  readonly laterMs: number;
+  /** At a release or grant of the same key, the cancellation races with the request's own grant. */
+  readonly from: 'request' | 'handoff';
+  readonly afterMs: number;
 }
 
 const BURST_MS = 100;
-const TIMES: readonly LockTimes[] = [
-  { beatMs: 25, fenceMs: 120, stopMs: 20 },
-  { beatMs: 50, fenceMs: 300, stopMs: 50 },
-  { beatMs: 100, fenceMs: 800, stopMs: 50 },
-];
+const LEASES_MS: readonly number[] = [250, 500, 1000, 2000];
 
+/** A reset waits for the lease duration of the node that makes it, so a run with resets has one duration. */
 export function drawLockParameters(
   random: Random,
-  { asks: [least, most], times = TIMES, isCrowd = false }: LockSpec,
+  spec: LockSpec,
   machines: number,
+  mayReset: boolean,
 ): LockParameters {
+  const [least, most] = spec.requests;
+  const drawLease = (): number => random.pick(spec.leasesMs ?? LEASES_MS);
+  const commonMs = mayReset || random.chance(0.5) ? drawLease() : null;
   return {
-    asks: least + random.below(most - least + 1),
-    isCrowd,
+    requests: least + random.below(most - least + 1),
+    isCrowd: spec.isCrowd ?? false,
+    hasRoles: spec.hasRoles ?? false,
     keys: random.pick([1, 1, 2, 3]),
-    times: random.pick(times),
+    leasesMs: Array.from({ length: machines }, () => commonMs ?? drawLease()),
+    keepsLeases: random.chance(0.5),
     slowest: random.below(machines),
     steals: random.pick([0, 0, 0, 0.1]),
     fenced: random.pick([0, 0, 0.3]),
+    backendFaults: spec.isBackendUnreliable ? random.pick([0.03, 0.1, 0.3, ...(spec.hasRoles ? [0] : [])]) : 0,
+    lostHints: spec.isBackendUnreliable ? random.pick([0, 0.3, 1]) : 0,
   };
 }
 
-export function drawAsk(
-  random: Random,
-  { busyMs, machines }: Parameters,
-  { keys, times, steals, fenced, isCrowd }: LockParameters,
-  id: number,
-): PlannedAsk {
-  const { fenceMs } = times;
-  const isProcess = random.chance(0.5);
-  const manner = random.chance(steals) ? 'steal' : random.chance(0.1) ? 'ifAvailable' : 'wait';
-  const ask: PlannedAsk = {
+/** An exclusive request that waits indefinitely. */
+export function plainRequest(id: number, kind: RequestKind, place: number, key: number): PlannedRequest {
+  const options = { permits: 1, mode: 'wait', isFenced: false, timeoutMs: Infinity } as const;
+  return { id, atMs: 0, place, kind, key, holdMs: 0, cancel: null, ...options };
+}
+
+export function drawRequest(random: Random, parameters: Parameters, locks: LockParameters, id: number): PlannedRequest {
+  const place = random.below(parameters.machines);
+  const leaseMs = locks.leasesMs[place] as number;
+  const kind = random.pick<RequestKind>(locks.hasRoles && random.chance(0.7) ? ROLE_KINDS : LOCK_KINDS);
+  const hasModes = kind === 'withLock' || kind === 'withLocks';
+  const mode = random.chance(locks.steals) ? 'steal' : random.chance(0.1) ? 'ifAvailable' : 'wait';
+  const request: PlannedRequest = {
     id,
-    atMs: random.between(0, busyMs * 0.95),
-    place: random.below(machines),
-    key: random.below(keys),
-    kind: isProcess ? 'process' : 'function',
-    permits: isProcess ? 1 : random.pick([1, 1, 2, 3, Infinity]),
-    manner: isProcess ? 'wait' : manner,
-    isFenced: random.chance(fenced),
-    holdMs: random.between(0, random.pick([1, 40, fenceMs, 4 * fenceMs])),
-    timeoutMs: random.chance(0.1) ? random.between(1, 2 * fenceMs) : Infinity,
-    givesUp: random.chance(0.35) ? drawGivingUp(random, isProcess, fenceMs) : null,
+    atMs: random.between(0, parameters.busyMs * 0.95),
+    place,
+    kind,
+    key: random.below(locks.keys),
+    permits: hasModes ? random.pick([1, 1, 2, 3, Infinity]) : 1,
+    mode: hasModes ? mode : 'wait',
+    isFenced: random.chance(locks.fenced),
+    holdMs: random.between(0, random.pick([1, 40, leaseMs / 2, Math.min(2 * leaseMs, 2000)])),
+    timeoutMs: random.chance(0.1) ? random.between(1, 2 * leaseMs) : Infinity,
+    cancel: random.chance(0.35) ? drawCancellation(random, leaseMs, parameters.latencyMs[1]) : null,
   };
-  if (!isCrowd) return ask;
-  const atMs = random.chance(0.2) ? ask.atMs - (ask.atMs % BURST_MS) : ask.atMs;
-  return { ...ask, atMs, key: 0, holdMs: ask.holdMs % 40, timeoutMs: random.chance(0.95) ? BURST_MS : Infinity };
+  if (!locks.isCrowd) return request;
+  const atMs = random.chance(0.2) ? request.atMs - (request.atMs % BURST_MS) : request.atMs;
+  const timeoutMs = random.chance(0.9) ? BURST_MS : Infinity;
+  return { ...request, atMs, key: 0, holdMs: request.holdMs % 40, timeoutMs };
 }
 
-function drawGivingUp(random: Random, isProcess: boolean, fenceMs: number): GivingUp {
-  return {
-    how: isProcess ? random.pick(['abort', 'exit', 'kill'] as const) : 'abort',
-    afterMs: random.chance(0.5) ? random.between(0, 2 * fenceMs) : null,
-    laterMs: random.chance(0.5) ? 0 : random.between(0, 5),
-  };
+function drawCancellation(random: Random, leaseMs: number, latencyMs: number): Cancellation {
+  const how = random.pick(['abort', 'abort', 'exit', 'kill'] as const);
+  if (random.chance(0.5)) return { how, from: 'request', afterMs: random.between(0, random.pick([20, leaseMs])) };
+  return { how, from: 'handoff', afterMs: random.between(0, random.pick([0, 6 * latencyMs])) };
 }
 
-export function describeLocks({ asks, keys, times, steals, fenced }: LockParameters): string {
-  const { beatMs, fenceMs, stopMs } = times;
+export function describeLocks(locks: LockParameters): string {
   return (
-    `${asks} asks for ${keys} locks (stolen ${steals}, fenced ${fenced}), ` +
-    `beats every ${beatMs} ms, stopped after ${fenceMs} and ${stopMs} ms`
+    `${locks.requests} requests for ${locks.keys} locks (steals ${locks.steals}, fenced ${locks.fenced}), ` +
+    `leases of ${locks.leasesMs.join(', ')} ms, slowest clock on n${locks.slowest + 1}, ` +
+    `backend faults ${locks.backendFaults}, lost hints ${locks.lostHints}`
   );
 }

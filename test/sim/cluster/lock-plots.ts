@@ -1,121 +1,72 @@
 /**
- * Runs in which a process has a lock and its node is not heard, while others wait: the rules 10.4 to 10.9 of
- * PROTOCOL.md decide when it stops and when the next one begins. Drawn at random a run seldom comes to that.
+ * Runs in which the node of a holder fails while other nodes wait for its lock. The lease decides when the holder
+ * stops and when the next one starts (PROTOCOL.md, 10). Random faults rarely last long enough for that.
  */
 import type { Random } from '../../../kv/testing/random.ts';
-import type { LockParameters, PlannedAsk } from './lock-plan.ts';
+import { plainRequest, type PlannedRequest } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { PlannedFault, Plot } from './plan.ts';
 
 /** The cluster size at the bootstrap. */
 export const VOTERS = 3;
-/** When the holder has the lock for sure. */
-const HELD_MS = 300;
-/** For what the members do about it when they hear each other again, while the holder still has it. */
-const REST_MS = 2500;
 
 interface Stage {
   readonly random: Random;
-  readonly times: LockParameters['times'];
+  readonly leaseMs: number;
   readonly holder: number;
-  /** Who wait, in this order. */
   readonly others: readonly number[];
-  /** From when on the holder is not heard, and for how long. */
-  readonly cutMs: number;
+  /** The start and the duration of the fault. */
+  readonly atMs: number;
   readonly forMs: number;
 }
 
-export function drawPlot(random: Random, { machines, locks, latencyMs }: Parameters): Plot {
-  if (locks === null) throw new Error('a plot is about locks');
-  const { times, slowest } = locks;
-  // The last machine has no vote, so the members can change without hearing it.
-  const isChanging = machines > VOTERS && random.chance(0.6);
-  const holder = isChanging ? machines - 1 : slowest;
+const FAILURES: readonly ((stage: Stage) => PlannedFault[])[] = [
+  (stage) => [fault(stage, 'nodeSplit')],
+  (stage) => [cannotSend(stage)],
+  (stage) => [fault(stage, stage.random.pick(['freeze', 'sleep'] as const))],
+  (stage) => [fault(stage, stage.random.pick(['stop', 'stop', 'crash'] as const), { forMs: 0 })],
+  isolateInTurn,
+];
+
+export function drawTakeover(random: Random, { machines, locks }: Parameters): Plot {
+  if (locks === null) throw new Error('a takeover needs locks');
+  // The last machine has no vote, so the members can change without it.
+  const isChanging = machines > VOTERS && random.chance(0.5);
+  const holder = isChanging ? machines - 1 : locks.slowest;
   const others = Array.from({ length: machines }, (_, place) => place).filter((place) => place !== holder);
   if (random.chance(0.5)) others.reverse();
-  const stage: Stage = {
-    random,
-    times,
-    holder,
-    others,
-    cutMs: HELD_MS + random.between(0, 2 * times.beatMs),
-    forMs: random.between(1.1, 1.5) * (times.fenceMs + times.stopMs + times.beatMs),
-  };
-  const isFar = latencyMs[0] > 1 && times.fenceMs > 1000;
-  const ways = isFar ? [slowAnswers, slowAnswers, ...WAYS] : WAYS;
-  const faults = isChanging ? changing(stage) : random.pick(ways)(stage);
-  const busyMs = Math.max(...faults.map(({ atMs }) => atMs)) + stage.forMs + REST_MS;
-  const [first, second] = others as [number, number];
-  const asks = [
-    drawPlotAsk(random, 1, holder, busyMs),
-    drawPlotAsk(random, 2, first, 2 * times.beatMs),
-    drawPlotAsk(random, 3, second, 0),
-  ];
-  return { asks, faults, busyMs };
+  const leaseMs = locks.leasesMs[holder] as number;
+  const atMs = 300 + random.between(0.5, 1) * leaseMs;
+  const stage: Stage = { random, leaseMs, holder, others, atMs, forMs: random.between(0.7, 1.5) * leaseMs };
+  const faults = isChanging ? changeMembers(stage) : random.pick(FAILURES)(stage);
+  const busyMs = Math.max(...faults.map((one) => one.atMs)) + stage.forMs + leaseMs;
+  const request = (place: number, i: number): PlannedRequest => ({
+    ...plainRequest(i + 1, random.pick(['process', 'withLock'] as const), place, 0),
+    atMs: place === holder ? 0 : atMs - 100,
+    holdMs: place === holder ? busyMs : leaseMs / 4,
+  });
+  return { requests: [holder, ...others].map(request), faults, busyMs };
 }
 
-const WAYS: readonly ((stage: Stage) => readonly PlannedFault[])[] = [cutOff, twice, standstill];
-
-function cutOff(stage: Stage): readonly PlannedFault[] {
-  return [fault(stage, 'nodeSplit', { isTold: stage.random.chance(0.5) })];
+/** One member is partitioned, and later another one. */
+function isolateInTurn(stage: Stage): PlannedFault[] {
+  const [a, b] = stage.others as [number, number];
+  return [fault(stage, 'nodeSplit', { a }), fault(stage, 'nodeSplit', { a: b, atMs: stage.atMs + stage.forMs + 500 })];
 }
 
-/** First one member does not hear it, and later another one. */
-function twice(stage: Stage): readonly PlannedFault[] {
-  const { others, cutMs, forMs, times } = stage;
-  const [a, b] = others as [number, number];
-  return [
-    fault(stage, 'nodeSplit', { a }),
-    fault(stage, 'nodeSplit', { a: b, atMs: cutMs + forMs + 2 * times.beatMs + 500 }),
-  ];
+function changeMembers(stage: Stage): PlannedFault[] {
+  const atMs = stage.atMs + stage.random.between(50, 500);
+  return [cannotSend(stage), fault(stage, 'wipe', { a: stage.others[2] as number, atMs, forMs: 0, isTold: true })];
 }
 
-function standstill(stage: Stage): readonly PlannedFault[] {
-  return [fault(stage, stage.random.pick(['freeze', 'sleep'] as const))];
-}
-
-/** It is not heard any more, and hears answers to what it sent long before. */
-function slowAnswers(stage: Stage): readonly PlannedFault[] {
-  const { others, cutMs, forMs, times } = stage;
-  const slow = others.map((b) => fault(stage, 'slow', { b, forMs: 3 * forMs, roll: 1 }));
-  return [...slow, unheard(stage, cutMs + times.fenceMs / 2)];
-}
-
-/** It is not heard, and hears that the members change. */
-function changing(stage: Stage): readonly PlannedFault[] {
-  const { random, others, cutMs } = stage;
-  return [
-    unheard(stage, cutMs),
-    fault(stage, 'wipe', { a: others[2] as number, atMs: cutMs + random.between(50, 500), forMs: 0, isTold: true }),
-  ];
-}
-
-function unheard(stage: Stage, atMs: number): PlannedFault {
+/** The holder still receives messages. */
+function cannotSend(stage: Stage): PlannedFault {
   const side = stage.others.reduce((bits, place) => bits | (1 << place), 0);
-  return fault(stage, 'partition', { atMs, side, isOneWay: true });
+  return fault(stage, 'partition', { side, isOneWay: true, isTold: false });
 }
 
-function fault(
-  { random, holder, others, cutMs, forMs }: Stage,
-  kind: PlannedFault['kind'],
-  more: Partial<PlannedFault> = {},
-): PlannedFault {
-  const usual = { side: 0, isOneWay: false, isTold: false, roll: random.unit() };
-  return { atMs: cutMs, kind, a: holder, b: others[0] as number, forMs, ...usual, ...more };
-}
-
-function drawPlotAsk(random: Random, id: number, place: number, holdMs: number): PlannedAsk {
-  return {
-    id,
-    atMs: id === 1 ? 0 : 100,
-    place,
-    key: 0,
-    kind: random.pick(['process', 'function'] as const),
-    permits: 1,
-    manner: 'wait',
-    isFenced: false,
-    holdMs,
-    timeoutMs: Infinity,
-    givesUp: null,
-  };
+function fault(stage: Stage, kind: PlannedFault['kind'], more: Partial<PlannedFault> = {}): PlannedFault {
+  const { random, holder, others, atMs, forMs } = stage;
+  const usual = { side: 0, isOneWay: false, isTold: random.chance(0.5), roll: random.unit() };
+  return { atMs, kind, a: holder, b: others[0] as number, forMs, ...usual, ...more };
 }

@@ -1,55 +1,65 @@
-/**
- * Processes and functions on the nodes that ask for locks, work while they have them, and give them back; or give up,
- * end, or are killed. Each must come to its end.
- */
-import { Violation } from '../invariants.ts';
-import { GuardedWrites } from './guarded-writes.ts';
+/** Runs the planned requests for locks and roles, and checks that each of them ends and leaves nothing behind. */
+import { decodeKey } from '../../../kv/key.ts';
 import type { Life } from '../../../kv/testing/life.ts';
-import { LockChecks, type Steal } from './lock-checks.ts';
-import type { GivingUp, LockParameters, PlannedAsk } from './lock-plan.ts';
-import type { Hold, Pid, Quorate, Self } from './system.ts';
-import type { World } from './world.ts';
+import { Violation } from '../invariants.ts';
+import type { GuardedWrites } from './guarded-writes.ts';
+import { LockCallers, promptMs, sleepOn, type Call, type CallerContext } from './lock-callers.ts';
+import { LockChecks } from './lock-checks.ts';
+import { plainRequest, ROLE_KINDS, type LockParameters, type PlannedRequest, type RequestKind } from './lock-plan.ts';
+import { RoleCallers } from './role-callers.ts';
+import type { Pid, Quorate, Self } from './system.ts';
+import type { Site, World } from './world.ts';
 
-/**
- * Where nothing fails a lock that is free goes on at once, sooner than anybody looks for what was lost: after the
- * changes of all who ask or give up at the same moment.
- */
-const idleMsMax = (latencyMsMax: number): number => 500 + 150 * latencyMsMax;
-/** What an ask may end with; any other error is a fault. The rest only where something fails, or is stolen. */
-const ENDS: readonly string[] = ['aborted', 'timeout'];
-const BAD_ENDS: readonly string[] = ['lock_lost', 'stopped', 'no_bucket'];
-/** And of one that does not wait. */
-const REFUSALS: readonly string[] = ['no_quorum', 'unknown'];
+/** Runs the world until `describeMissing` returns nothing, and fails if that takes too long. */
+export type Await = (describeMissing: () => string[], timeoutMs?: number) => Promise<void>;
 
-interface Asked {
-  readonly ask: PlannedAsk;
+/** The errors that a request may end with. The second list needs a fault or a steal. */
+const CANCELLED: readonly string[] = ['aborted', 'timeout'];
+const DISTURBED: readonly string[] = ['lock_lost', 'stopped', 'no_bucket'];
+/** What else a request may end with if it does not wait for a quorum. */
+const REFUSED: readonly string[] = ['no_quorum', 'unknown'];
+const RETRY_MS = 200;
+/** Entries of expired leases are removed after a minute. */
+const SWEPT_MS = 150_000;
+
+interface OpenRequest {
+  readonly request: PlannedRequest;
   readonly life: Life;
   readonly quorate: Quorate;
-  readonly sinceMs: number;
   readonly abort: AbortController;
-  readonly steal: Steal | null;
-  pid: Pid | null;
+  readonly pid: Pid;
 }
 
-export class LockWork {
-  readonly counts = { asked: 0, held: 0, lostLocks: 0, gaveUp: 0 };
-  readonly #world: World;
-  readonly writes: GuardedWrites;
-  readonly #checks: LockChecks;
-  readonly #open: Set<Asked> = new Set();
-  /** When somebody left the queue of a lock last. */
-  readonly #leftMs: Map<number, number> = new Map();
-  readonly #isPeaceful: boolean;
-  readonly #mayLose: boolean;
+export class LockWork implements CallerContext {
+  readonly world: World;
+  readonly locks: LockParameters;
+  readonly checks: LockChecks;
+  readonly isCalm: boolean;
+  readonly #counts = { requested: 0, granted: 0, lostLocks: 0, failedRequests: 0 };
+  readonly #lockCallers: LockCallers;
+  readonly #roleCallers: RoleCallers;
+  readonly #open = new Map<number, OpenRequest>();
+  /** The process of each node that runs until the requests have ended. */
+  readonly #residents = new Map<Life, Pid>();
+  #hasResidents = false;
   #planned = 0;
+  #progressMs = 0;
 
-  /** `isPeaceful`: nothing fails in this run. */
-  constructor(world: World, { times, steals }: LockParameters, isPeaceful: boolean) {
-    this.#world = world;
-    this.#checks = new LockChecks(world, times, () => this.#onGranted());
-    this.writes = new GuardedWrites(world);
-    this.#isPeaceful = isPeaceful;
-    this.#mayLose = !isPeaceful || steals > 0;
+  constructor(world: World, locks: LockParameters, isCalm: boolean) {
+    this.world = world;
+    this.locks = locks;
+    this.isCalm = isCalm;
+    this.checks = new LockChecks(world, locks);
+    this.#lockCallers = new LockCallers(this);
+    this.#roleCallers = new RoleCallers(this);
+  }
+
+  get writes(): GuardedWrites {
+    return this.#lockCallers.writes;
+  }
+
+  get counts(): Record<string, number> {
+    return { ...this.#counts, ...this.writes.counts, ...this.#roleCallers.counts };
   }
 
   get openCount(): number {
@@ -57,181 +67,182 @@ export class LockWork {
   }
 
   describeOpen(): string {
-    return [...this.#open]
-      .map(({ ask, life }) => `ask ${ask.id} for lock ${ask.key} on ${life.machine.name}`)
-      .join(', ');
+    return Array.from(
+      this.#open.values(),
+      ({ request: { id, kind, key }, life }) => `request ${id} (${kind} ${key}) on ${life.machine.name}`,
+    ).join(', ');
   }
 
-  plan(ask: PlannedAsk): void {
-    this.#planned += 1;
-    this.#world.clockwork.after(ask.atMs, () => {
-      this.#planned -= 1;
-      this.#ask(ask);
-    });
+  begin(requests: readonly PlannedRequest[]): void {
+    this.#hasResidents = true;
+    for (const request of requests) this.#plan(request, false);
   }
 
-  /** After every event. */
-  look(): void {
-    this.#checks.look();
-  }
-
-  finish(): void {
-    this.#checks.finish();
+  /** Runs after every event. */
+  check(): void {
+    this.checks.check();
+    if (this.isCalm) this.#checkProgress();
+    for (const { life, quorate, isStopping } of this.#hasResidents ? this.world.sites : [])
+      if (life !== null && quorate !== null && !life.isFrozen && !isStopping && !this.#residents.has(life))
+        this.#residents.set(
+          life,
+          quorate.node.spawn((self) => this.#reside(self, life)),
+        );
   }
 
   onLifeOver(life: Life): void {
-    for (const asked of this.#open) if (asked.life === life) this.#close(asked, 'ended with its node');
+    for (const [id, open] of this.#open) if (open.life === life) this.#close(id, 'its node has ended');
   }
 
-  /** What is still there of locks that everybody gave back. */
-  leftBehind(): readonly string[] {
-    return this.#world.sites.flatMap((site) => {
-      const size = this.#world.bucketOf(site, this.#world.bucket)?.locks?.size ?? 0;
-      const acceptor = this.#world.tableOf(site, this.#world.bucket);
-      const keys = acceptor?.active === true ? [...acceptor.keys.keys()] : [];
-      return [
-        ...keys.map((key) => `the lock ${key.slice(-2)} on ${site.name}`),
-        ...(size > 0 ? [`${size} tickets of ${site.name}`] : []),
-      ];
+  onGranted(key: number): void {
+    this.#counts.granted += 1;
+    this.#onHandoff(key);
+  }
+
+  /** After the faults have healed, every lock and role must be available, and then every register must disappear. */
+  async finish(until: Await): Promise<void> {
+    const { sites, random, system } = this.world;
+    const ticks = this.#roleCallers.counts.ticks;
+    await this.#checkQueuesEmpty(until);
+    const kinds: RequestKind[] = ['withLock', ...(this.locks.hasRoles ? ROLE_KINDS : [])];
+    for (let key = 0, id = 1000; key < this.locks.keys; key++)
+      for (const kind of kinds) this.#plan(plainRequest(++id, kind, random.pick(sites).place, key), true);
+    await until(() => (this.openCount === 0 ? [] : [`not served after healing: ${this.describeOpen()}`]));
+    if (this.locks.hasRoles) await until(() => this.#roleCallers.describeMissing(ticks));
+    this.#hasResidents = false;
+    for (const { life, quorate } of sites) {
+      const pid = life && this.#residents.get(life);
+      if (pid) quorate?.node.spawn((self) => self.exit(pid, system.Exit.kill));
+    }
+    await until(() => sites.flatMap((site) => this.#describeLeaks(site)), SWEPT_MS);
+  }
+
+  /** No request remains, so an entry of a live lease is stranded. */
+  async #checkQueuesEmpty(until: Await): Promise<void> {
+    const { life, quorate } = this.world.sites[0] as Site;
+    let missing = ['the locks cannot be listed'];
+    quorate?.node.spawn(async () => {
+      for (; missing.length > 0; await sleepOn(life as Life, RETRY_MS)) {
+        const listed = await this.world.system.Paxtor.query().catch(() => null);
+        const stranded = listed?.filter(({ key }) => typeof key === 'number');
+        missing =
+          stranded?.map(({ key, holders }) => `${holders[0]?.node} is stranded in lock ${String(key)}`) ?? missing;
+      }
+    });
+    await until(() => missing);
+  }
+
+  #describeLeaks(site: Site): string[] {
+    const acceptor = this.world.tableOf(site, this.world.bucket);
+    const keys = acceptor?.active === true ? [...acceptor.keys.keys()] : [];
+    return keys
+      .filter((key) => key.includes('$lock') || key.includes('$lease'))
+      .map((key) => `${site.name} still stores ${Array.from(decodeKey(key) as unknown[], String).join(' ')}`);
+  }
+
+  async #reside(self: Self, life: Life): Promise<void> {
+    if (this.locks.hasRoles) await this.#roleCallers.reside(self, life);
+    const { signal } = self;
+    const untilLost = (hold: { signal: AbortSignal }): Promise<unknown> =>
+      new Promise((resolve) => hold.signal.addEventListener('abort', resolve));
+    for (; this.locks.keepsLeases && !signal.aborted; await sleepOn(life, RETRY_MS))
+      await this.world.system.withLock(life.machine.name, untilLost).catch(() => null);
+    await self.receive(() => false);
+  }
+
+  /** Without faults, a lock that is requested is never free for long. `withLocks` may hold one while it waits. */
+  #checkProgress(): void {
+    const { nowMs } = this.world;
+    const isHeld = Array.from({ length: this.locks.keys }).some((_, key) => this.checks.isHeld(`lock ${key}`));
+    if (isHeld || this.#open.size === 0 || this.locks.hasRoles) this.#progressMs = nowMs;
+    else if (nowMs > this.#progressMs + promptMs(this.world))
+      throw new Violation(`all locks are free, but these requests wait: ${this.describeOpen()}`);
+  }
+
+  #plan(request: PlannedRequest, isProbe: boolean): void {
+    this.#planned += 1;
+    this.world.clockwork.after(request.atMs, () => {
+      this.#planned -= 1;
+      this.#start(request, isProbe);
     });
   }
 
-  #ask(ask: PlannedAsk): void {
-    const site = this.#world.sites[ask.place];
-    const life = site?.life ?? null;
-    const quorate = site?.quorate ?? null;
-    if (life === null || quorate === null || life.isFrozen || site?.isStopping === true) return;
-    this.counts.asked += 1;
-    this.#world.note(ask.place, `ask ${ask.id}`, `lock ${ask.key}, ${ask.kind}, ${ask.manner}, ${ask.permits}`);
-    const steal = ask.manner === 'steal' ? { key: ask.key, token: null } : null;
-    if (steal !== null) this.#checks.steals.add(steal);
-    const asked: Asked = {
-      ask,
-      life,
-      quorate,
-      sinceMs: this.#world.nowMs,
-      abort: new AbortController(),
-      steal,
-      pid: null,
+  #start(request: PlannedRequest, isProbe: boolean): void {
+    const { id, place, kind, key, mode, permits, timeoutMs, isFenced, cancel } = request;
+    const { life, quorate, isStopping } = this.world.sites[place] as Site;
+    if (life === null || quorate === null || life.isFrozen || isStopping) return;
+    const [name, sinceMs, abort] = [`request ${id}`, this.world.nowMs, new AbortController()];
+    this.#counts.requested += 1;
+    this.#progressMs = sinceMs;
+    this.world.note(place, name, `${kind} ${key}, ${mode}, permits ${permits}${isFenced ? ', fenced' : ''}`);
+    const wait = { signal: abort.signal, timeoutMs, takeover: isFenced ? 'fenced' : 'exclusive' } as const;
+    const pid = quorate.node.spawn((self) => this.#run({ name, request, self, life, quorate, sinceMs, wait, isProbe }));
+    const open = { request, life, quorate, abort, pid };
+    this.#open.set(id, open);
+    if (cancel?.from === 'request') this.#cancelLater(open);
+  }
+
+  async #run(call: Call): Promise<void> {
+    const { request, self, isProbe } = call;
+    const close = (how: string, isServed: boolean): void => {
+      if (this.#open.get(request.id)?.pid.equals(self.pid) !== true) return;
+      this.#close(request.id, how);
+      if (isProbe && !isServed) this.#plan({ ...request, atMs: RETRY_MS }, true);
     };
-    this.#open.add(asked);
-    asked.pid = quorate.node.spawn((self) => this.#live(self, asked));
-    const { givesUp } = ask;
-    if (givesUp !== null && givesUp.afterMs !== null) this.#giveUpLater(asked, givesUp, givesUp.afterMs);
-  }
-
-  /** Some give up at the very moment in which they get the lock, or somebody else does. */
-  #onGranted(): void {
-    for (const asked of this.#open) {
-      const { givesUp } = asked.ask;
-      if (givesUp !== null && givesUp.afterMs === null) this.#giveUpLater(asked, givesUp, givesUp.laterMs);
+    self.signal.addEventListener('abort', () => close('its process has exited', false));
+    try {
+      await this.#callerOf(call);
+      close('done', true);
+    } catch (error) {
+      if (self.signal.aborted || call.life.isOver) return;
+      close(this.#judgeError(call, error), false);
+      // The exit of the process would remove a request that the error has left behind.
+      if (request.kind === 'process') await self.receive();
     }
   }
 
-  #giveUpLater(asked: Asked, { how }: GivingUp, delayMs: number): void {
-    const { life, quorate, pid, abort } = asked;
-    life.after(delayMs, '', () => {
-      if (!this.#open.has(asked) || abort.signal.aborted || pid === null) return;
-      this.#world.note(life.machine.place, `ask ${asked.ask.id} gives up`, how);
-      const { Exit } = this.#world.system;
-      if (how === 'abort') abort.abort();
-      else quorate.node.spawn((self) => self.exit(pid, how === 'kill' ? Exit.kill : 'gives_up'));
+  #callerOf(call: Call): Promise<void> {
+    const { kind } = call.request;
+    if (kind === 'withLock' || kind === 'withLocks') return this.#lockCallers.withLocks(call);
+    return kind === 'process' ? this.#lockCallers.process(call) : this.#roleCallers[kind](call);
+  }
+
+  /** Fails the run unless the request may end with this error, and returns the error's code. */
+  #judgeError({ name, request: { kind, mode } }: Call, error: unknown): string {
+    const { CallError, StartError } = this.world.system;
+    const { code = '' } = error as { code?: string };
+    const isServer = kind === 'singleton' || kind === 'global';
+    const isDisturbed = DISTURBED.includes(code) || ((mode !== 'wait' || isServer) && REFUSED.includes(code));
+    const isExpected =
+      CANCELLED.includes(code) ||
+      (kind === 'global' && code === 'already_started') ||
+      (!this.isCalm && isServer && (error instanceof CallError || error instanceof StartError)) ||
+      ((!this.isCalm || this.locks.steals > 0) && isDisturbed);
+    if (!isExpected) this.world.fail(new Violation(`${name} (${kind}) has ended with ${code}: ${String(error)}`));
+    this.#counts[code === 'lock_lost' ? 'lostLocks' : 'failedRequests'] += 1;
+    return code;
+  }
+
+  #onHandoff(key: number): void {
+    this.#progressMs = this.world.nowMs;
+    for (const open of this.#open.values())
+      if (open.request.key === key && open.request.cancel?.from === 'handoff') this.#cancelLater(open);
+  }
+
+  #cancelLater({ request: { id, cancel }, life, quorate, pid, abort }: OpenRequest): void {
+    life.after(cancel?.afterMs ?? 0, '', () => {
+      if (!this.#open.has(id) || abort.signal.aborted || quorate.node.isStopping) return;
+      this.world.note(life.machine.place, `request ${id} is cancelled`, cancel?.how);
+      const reason = cancel?.how === 'kill' ? this.world.system.Exit.kill : 'cancelled';
+      if (cancel?.how === 'abort') abort.abort();
+      else quorate.node.spawn((self) => self.exit(pid, reason));
     });
   }
 
-  async #live(self: Self, asked: Asked): Promise<void> {
-    const isProcess = asked.ask.kind === 'process';
-    if (isProcess) self.signal.addEventListener('abort', () => this.#close(asked, 'its process ended'));
-    try {
-      await (isProcess ? this.#lock(self, asked) : this.#withLock(asked));
-      this.#close(asked, 'gave it back');
-    } catch (error) {
-      if (self.signal.aborted) return;
-      this.#onError(asked, error as { readonly code?: string });
-      // it lives on: its end would take a ticket out that was left behind
-      if (isProcess) await self.receive();
-    }
-  }
-
-  async #lock(self: Self, asked: Asked): Promise<void> {
-    const { Paxtor } = this.#world.system;
-    const { ask, abort } = asked;
-    const { timeoutMs, isFenced } = ask;
-    const options = { self, signal: abort.signal, timeoutMs, takeover: isFenced ? 'fenced' : 'exclusive' } as const;
-    let hold = await Paxtor.lock(ask.key, options);
-    if (ask.id % 4 === 0) {
-      // it has the lock as long as one of its holds is not released
-      const first = hold;
-      hold = await Paxtor.lock(ask.key, options);
-      await first.release();
-    }
-    this.#onHeld(asked, hold, () => self.signal.aborted);
-    await this.#work(asked, hold);
-    await hold.release();
-  }
-
-  async #withLock(asked: Asked): Promise<void> {
-    const { ask, abort, steal } = asked;
-    const { permits, manner, timeoutMs, isFenced } = ask;
-    const options = {
-      ...(permits === Infinity ? { mode: 'shared' as const } : { permits }),
-      ifAvailable: manner === 'ifAvailable',
-      steal: manner === 'steal',
-      signal: abort.signal,
-      timeoutMs,
-      takeover: isFenced ? 'fenced' : 'exclusive',
-    } as const;
-    await this.#world.system.withLock(ask.key, options, async (hold: Hold | null) => {
-      if (hold === null) return;
-      if (steal !== null) steal.token = hold.token;
-      this.#onHeld(asked, hold, () => false);
-      await this.#work(asked, hold);
-    });
-  }
-
-  async #work(asked: Asked, hold: Hold): Promise<void> {
-    const { ask, life, quorate } = asked;
-    if (hold.isExclusive) {
-      const isLast = (): boolean => !this.#mayLose && this.#open.has(asked) && hold.state === 'held';
-      this.writes.write({ ask, life, quorate, hold, isLast });
-      // when it has given the lock back, and others may have it
-      this.writes.writeAfter(2 * ask.holdMs, { ask, life, quorate, hold, isLast: () => false });
-    }
-    await new Promise<void>((resolve) => life.after(ask.holdMs, '', resolve));
-    this.#leftMs.set(ask.key, this.#world.nowMs);
-  }
-
-  #onHeld({ ask, life, sinceMs }: Asked, hold: Hold, isOver: () => boolean): void {
-    if (life.isOver || isOver()) return;
-    this.counts.held += 1;
-    const { nowMs } = this.#world;
-    this.#world.note(life.machine.place, `ask ${ask.id} has it`, hold.token);
-    const idleMs = nowMs - Math.max(sinceMs, this.#leftMs.get(ask.key) ?? 0);
-    const isLate = this.#isPeaceful && idleMs > idleMsMax(this.#world.parameters.latencyMs[1]);
-    if (isLate) this.#world.fail(new Violation(`lock ${ask.key} was free for ${idleMs} ms while ask ${ask.id} waited`));
-    try {
-      this.#checks.onHeld({ ask, life, hold, isOver, promisedMs: 0 });
-    } catch (error) {
-      this.#world.fail(error as Error);
-    }
-  }
-
-  #onError(asked: Asked, error: { readonly code?: string }): void {
-    const { code = '' } = error;
-    if (code === 'lock_lost') this.counts.lostLocks += 1;
-    else this.counts.gaveUp += 1;
-    const { life, ask } = asked;
-    const badEnds = ask.manner === 'wait' ? BAD_ENDS : [...BAD_ENDS, ...REFUSALS];
-    const isExpected = ENDS.includes(code) || (this.#mayLose && badEnds.includes(code));
-    if (!life.isOver && !isExpected)
-      this.#world.fail(new Violation(`ask ${ask.id} for a lock ended with ${String(error)}`));
-    this.#close(asked, code);
-  }
-
-  #close(asked: Asked, how: string): void {
-    if (!this.#open.delete(asked)) return;
-    const { ask, life } = asked;
-    this.#leftMs.set(ask.key, this.#world.nowMs);
-    this.#world.note(life.machine.place, `ask ${ask.id} is over`, how);
+  #close(id: number, how: string): void {
+    const { request, life } = this.#open.get(id) as OpenRequest;
+    this.#open.delete(id);
+    this.world.note(life.machine.place, `request ${id} has ended`, how);
+    this.#onHandoff(request.key);
   }
 }

@@ -30,7 +30,7 @@ export function drawLoss(random: Random, parameters: Parameters): Plot {
   }));
   const lostMs = beginMs + random.between(0, steps.length * stepMs);
   return {
-    asks: [],
+    requests: [],
     faults: [...steps, { ...fault('crash', lostMs), isTold: random.chance(0.3) }],
     busyMs: lostMs + 2 * silenceMsOf({ threads: 0, netTicktimeMs }) + 10 * stepMs,
   };

@@ -65,7 +65,7 @@ export function isUpToDate(watch: Watch, steps: readonly Step[]): boolean {
 export function assertTold(watch: Watch, key: string, steps: readonly Step[]): void {
   const wrong = (what: string): Violation => new Violation(`${watch.name}: ${key} ${what}`);
   const changes = steps.filter((step) => isWrite(step) && isAnswered(step) && step.wasThere !== false);
-  let [token, before] = ['', Infinity];
+  let [token, before] = [0, Infinity];
   const since = new Set<string>();
   for (const event of eventsOf(watch, key)) {
     since.add(event.kind);

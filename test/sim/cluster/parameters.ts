@@ -37,7 +37,7 @@ export interface Parameters {
   /** How far the clocks of the machines are off at most. */
   readonly skewMs: number;
   readonly storage: 'memory' | 'disk';
-  /** Null: nobody asks for locks, and the nodes keep none. */
+  /** Null if the nodes run without locks. */
   readonly locks: LockParameters | null;
 }
 
@@ -126,7 +126,10 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
     storage: spec.isInMemory === true ? 'memory' : 'disk',
     netTicktimeMs: random.pick(spec.netTicktimeMs ?? [1000, 2000, 4000]),
     skewMs: random.pick([0, 50, 5000]),
-    locks: spec.locks === undefined ? null : drawLockParameters(random, spec.locks, size + surplus),
+    locks:
+      spec.locks === undefined
+        ? null
+        : drawLockParameters(random, spec.locks, size + surplus, spec.isReckless === true),
   };
 }
 

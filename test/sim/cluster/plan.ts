@@ -4,7 +4,7 @@
  */
 import { Random } from '../../../kv/testing/random.ts';
 import type { Knobs } from '../scenario.ts';
-import { drawAsk, type PlannedAsk } from './lock-plan.ts';
+import { drawRequest, type PlannedRequest } from './lock-plan.ts';
 import { drawParameters, type FaultKind, type Parameters, type Spec } from './parameters.ts';
 
 export interface PlannedOperation {
@@ -42,7 +42,7 @@ export interface PlannedFault {
 }
 
 export interface Plot {
-  readonly asks: readonly PlannedAsk[];
+  readonly requests: readonly PlannedRequest[];
   readonly faults: readonly PlannedFault[];
   /** When everything heals. */
   readonly busyMs: number;
@@ -53,8 +53,8 @@ export interface Plan {
   readonly startsMs: readonly number[];
   readonly operations: readonly PlannedOperation[];
   readonly faults: readonly PlannedFault[];
-  /** Of locks. */
-  readonly asks: readonly PlannedAsk[];
+  /** For locks and roles. */
+  readonly requests: readonly PlannedRequest[];
 }
 
 export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
@@ -69,11 +69,13 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
     })),
   );
   const { locks } = parameters;
-  const drawnAsks =
-    locks === null ? [] : Array.from({ length: locks.asks }, (_, i) => drawAsk(random, parameters, locks, i + 1));
-  const { faults, asks, busyMs } = spec.plot?.(random, parameters) ?? {
+  const drawnRequests =
+    locks === null
+      ? []
+      : Array.from({ length: locks.requests }, (_, i) => drawRequest(random, parameters, locks, i + 1));
+  const { faults, requests, busyMs } = spec.plot?.(random, parameters) ?? {
     faults: drawnFaults,
-    asks: drawnAsks,
+    requests: drawnRequests,
     busyMs: parameters.busyMs,
   };
   return {
@@ -81,7 +83,7 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
     startsMs,
     operations: operations.filter((_, i) => knobs[`op${i + 1}`] !== 0),
     faults: faults.filter((_, i) => knobs[`fault${i + 1}`] !== 0),
-    asks: asks.filter(({ id }) => knobs[`ask${id}`] !== 0),
+    requests: requests.filter(({ id }) => knobs[`request${id}`] !== 0),
   };
 }
 
@@ -90,7 +92,7 @@ export function knobsOf(plan: Plan): Knobs {
   const knobs: Record<string, number> = {};
   for (const [i] of plan.operations.entries()) knobs[`op${i + 1}`] = 1;
   for (const [i] of plan.faults.entries()) knobs[`fault${i + 1}`] = 1;
-  for (const { id } of plan.asks) knobs[`ask${id}`] = 1;
+  for (const { id } of plan.requests) knobs[`request${id}`] = 1;
   return knobs;
 }
 

@@ -23,7 +23,7 @@ import { Workload } from './workload.ts';
 import { World } from './world.ts';
 
 /** Virtual time within which a phase must have come to its end. */
-const PATIENCE_MS = 60_000;
+const PHASE_MS = 60_000;
 /** On slow disks, the timeout is this many disk operations instead. */
 const SAVES_MAX = 150;
 /** How often an operator checks whether the cluster needs a reset. */
@@ -55,10 +55,14 @@ class Run {
       onReset: (reset) => this.#onReset(reset),
     });
     this.operators = new Operators(world, hardStates);
-    this.faults = new Faults(world, hardStates, this.operators, (site) => this.workload.onSkewed(site));
+    this.faults = new Faults(world, hardStates, this.operators, (site) => {
+      this.workload.onSkewed(site);
+      this.locks?.checks.onClockSet(site);
+    });
     this.forger = new Forger(world);
     const { locks } = plan.parameters;
-    this.locks = locks === null ? null : new LockWork(world, locks, plan.faults.length === 0);
+    this.locks =
+      locks === null ? null : new LockWork(world, locks, plan.faults.length === 0 && locks.backendFaults === 0);
     this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
     world.hooks = {
       onEnded: (site, life) => {
@@ -74,13 +78,13 @@ class Run {
 
   async go({ staysAvailable }: Spec): Promise<void> {
     const { world, workload } = this;
-    const { startsMs, parameters, faults, operations, asks } = this.#plan;
+    const { startsMs, parameters, faults, operations, requests } = this.#plan;
     for (const site of world.sites)
       world.clockwork.after(startsMs[site.place] ?? 0, () => site.lives === 0 && world.start(site));
     if (!parameters.faultsFromStart) await this.#settle('the bootstrap');
     for (const fault of faults) this.faults.plan(fault);
     for (const operation of operations) workload.plan(operation);
-    for (const ask of asks) this.locks?.plan(ask);
+    this.locks?.begin(requests);
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
     this.ledger.begin();
     if (parameters.isReckless || parameters.sizeVaries) this.#rescue();
@@ -89,6 +93,7 @@ class Run {
     if (staysAvailable) await this.#serves();
     this.faults.heal();
     this.ledger.heal();
+    world.backend.isHealed = true;
     await this.#answers();
     await this.#settle('healing');
     workload.endOwners();
@@ -101,7 +106,13 @@ class Run {
       () => `not erased and forgotten: ${this.#leftBehind().join(', ')}`,
     );
     workload.finish();
-    this.locks?.finish();
+    await this.locks?.finish((describeMissing, timeoutMs) =>
+      this.#until(
+        () => describeMissing().length === 0,
+        () => describeMissing().join(', '),
+        timeoutMs,
+      ),
+    );
     await this.onlookers?.finish();
     await this.#stop();
   }
@@ -154,9 +165,9 @@ class Run {
     );
   }
 
-  async #until(isOver: () => boolean, describe: () => string): Promise<void> {
+  async #until(isOver: () => boolean, describe: () => string, timeoutMs = PHASE_MS): Promise<void> {
     const { world } = this;
-    await world.run(world.nowMs + Math.max(PATIENCE_MS, SAVES_MAX * world.parameters.saveMs[1]), () => {
+    await world.run(world.nowMs + Math.max(timeoutMs, SAVES_MAX * world.parameters.saveMs[1]), () => {
       this.#check();
       return isOver();
     });
@@ -166,7 +177,7 @@ class Run {
   #check(): boolean {
     this.checks.check();
     this.ledger.check();
-    this.locks?.look();
+    this.locks?.check();
     return false;
   }
 
@@ -184,12 +195,11 @@ class Run {
         if (isNewer) newest.set(key, { entry, name: site.name });
       }
     }
-    const keys = [...newest].flatMap(([key, { entry, name }]) => {
+    return [...newest].flatMap(([key, { entry, name }]) => {
       const creator = entry.cell?.live === true ? ((decodeValue(entry.cell.value) as number[])[0] as number) : null;
       if (creator !== null && !ended.has(creator)) return [];
       return [`${key.slice(-2)}: ${creator === null ? 'a trace' : `the value of ${creator}`} on ${name}`];
     });
-    return [...keys, ...(this.locks?.leftBehind() ?? [])];
   }
 
   async #stop(): Promise<void> {
@@ -235,7 +245,6 @@ export async function runCluster(
     ...operators.counts,
     ...onlookers?.counts,
     ...locks?.counts,
-    ...locks?.writes.counts,
   };
   return { violation, parameters: describeParameters(plan.parameters), counts, events, digest };
 }

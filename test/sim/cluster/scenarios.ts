@@ -2,7 +2,7 @@
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { IN_SMALL } from './in-small.ts';
-import { drawPlot, VOTERS } from './lock-plots.ts';
+import { drawTakeover, VOTERS } from './lock-plots.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
@@ -47,6 +47,33 @@ const UNDER_LOAD: Spec = {
 };
 
 const ONLY_LOCKS: Spec = { operations: [0, 0], busyMs: [500, 1500] };
+
+const FAULTY_LOCKS: Spec = {
+  ...ONLY_LOCKS,
+  isLong: true,
+  targetsSteps: true,
+  surplus: [0, 1],
+  busyMs: [1000, 5000],
+  faults: {
+    break: [0, 4],
+    slow: [0, 1],
+    partition: [0, 2],
+    nodeSplit: [0, 3],
+    link: [0, 2],
+    crash: [0, 2],
+    stop: [0, 2],
+    freeze: [0, 2],
+    sleep: [0, 1],
+    kill: [0, 2],
+    skew: [0, 2],
+    fullDisk: [0, 1],
+    hangDisk: [0, 1],
+    damage: [0, 1],
+    grow: [0, 1],
+    shrink: [0, 2],
+    replace: [0, 1],
+  },
+};
 
 const scenario = createClusterScenario;
 
@@ -161,7 +188,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     ...UNDER_LOAD,
     isReckless: true,
     surplus: [0, 2],
-    locks: { asks: [10, 30] },
+    locks: { requests: [10, 30] },
     faults: { wipe: [2, 6], damage: [0, 3], crash: [0, 2], nodeSplit: [0, 2], replace: [0, 1] },
   }),
   scenario('memory', 'memory nodes restart one at a time, and lose nothing while clients contend for a key', {
@@ -181,7 +208,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     surplus: [2, 2],
     busyMs: [500, 2500],
     faultMsMax: 800,
-    locks: { asks: [20, 50] },
+    locks: { requests: [20, 50] },
     faults: { membersOut: [1, 1], crash: [0, 5], nodeSplit: [0, 2] },
   }),
   scenario('lifetimes', 'keys are bound to processes, nodes, other keys and times', {
@@ -213,79 +240,62 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       grow: [0, 1],
     },
   }),
-  scenario('locks', 'processes take and release locks, abort and exit; nothing else fails', {
+  scenario('locks/calm', 'callers take and release locks, abort and exit, and nothing fails', {
     ...ONLY_LOCKS,
     busyMs: [300, 2500],
-    locks: { asks: [10, 60] },
+    locks: { requests: [10, 60], leasesMs: [1000, 2000] },
   }),
-  scenario('lock-crowds', 'more callers want a lock than it can serve, with some faults', {
+  scenario('locks/crowds', 'more callers want a lock than it can serve, with some faults', {
     ...ONLY_LOCKS,
     isLong: true,
-    locks: { asks: [80, 200], isCrowd: true },
-    faults: { crash: [0, 1], break: [0, 3], slow: [0, 3], partition: [0, 1], freeze: [0, 1] },
+    locks: { requests: [80, 200], isCrowd: true },
+    faults: { crash: [0, 1], break: [1, 3], slow: [0, 3], partition: [0, 1], freeze: [0, 1] },
   }),
-  scenario('lock-servers', 'lock servers and other processes of the store are killed', {
+  scenario('locks/backend', 'registers answer late or with unknown outcomes, and hints are lost', {
     ...ONLY_LOCKS,
-    sizes: [3],
-    locks: { asks: [10, 25] },
-    faults: { kill: [3, 8] },
+    isSmall: true,
+    sizes: [1, 3],
+    surplus: [1, 2],
+    busyMs: [2000, 6000],
+    latencyMs: [[0.05, 0.5]],
+    saveMs: [[0.05, 1]],
+    locks: { requests: [20, 50], leasesMs: [250, 500], isBackendUnreliable: true },
+    faults: { kill: [0, 2], stop: [0, 1] },
   }),
-  scenario('lock-takeovers', 'no quorum hears the node of a lock holder, and other nodes wait for the lock', {
+  scenario('locks/takeovers', 'the node of a holder fails while other nodes wait for its lock', {
     ...ONLY_LOCKS,
     sizes: [VOTERS],
     surplus: [0, 1],
     replaceAfterMs: [20_000],
-    latencyMs: [
-      [0.05, 0.5],
-      [5, 15],
-    ],
-    locks: {
-      asks: [3, 3],
-      times: [
-        { beatMs: 50, fenceMs: 400, stopMs: 250 },
-        // This is long enough for a clock error of one percent to matter.
-        { beatMs: 1000, fenceMs: 6000, stopMs: 20 },
-      ],
-    },
-    plot: drawPlot,
+    locks: { requests: [0, 0], leasesMs: [500, 2000, 5000] },
+    plot: drawTakeover,
   }),
-  scenario(
-    'lock-faults',
-    'locks are in use while nodes are partitioned, pause, restart and lose disks, and members change',
-    {
-      ...ONLY_LOCKS,
-      isLong: true,
-      targetsSteps: true,
-      surplus: [0, 1],
-      busyMs: [1000, 5000],
-      locks: { asks: [10, 50] },
-      faults: {
-        break: [0, 4],
-        partition: [0, 2],
-        nodeSplit: [0, 3],
-        link: [0, 2],
-        crash: [0, 2],
-        stop: [0, 1],
-        freeze: [0, 2],
-        sleep: [0, 1],
-        kill: [0, 2],
-        skew: [0, 1],
-        fullDisk: [0, 1],
-        hangDisk: [0, 1],
-        damage: [0, 1],
-        grow: [0, 1],
-        shrink: [0, 2],
-        replace: [0, 1],
-      },
-    },
-  ),
+  scenario('locks/faults', 'locks are in use while nodes are partitioned, pause and restart, and members change', {
+    ...FAULTY_LOCKS,
+    locks: { requests: [10, 50] },
+  }),
+  scenario('locks/roles', 'the same faults with leaders, singletons, { global } names, cron and once', {
+    ...FAULTY_LOCKS,
+    sizes: [3],
+    locks: { requests: [20, 50], leasesMs: [500, 1000, 2000], hasRoles: true },
+  }),
+  scenario('locks/roles-backend', 'the same roles on unreliable registers, or without any fault', {
+    ...ONLY_LOCKS,
+    isLong: true,
+    isSmall: true,
+    sizes: [1, 3],
+    surplus: [1, 1],
+    busyMs: [1000, 4000],
+    latencyMs: [[0.1, 3]],
+    locks: { requests: [20, 50], leasesMs: [500, 1000], hasRoles: true, isBackendUnreliable: true },
+  }),
   scenario('everything', 'all kinds of faults and operations at once', {
     ...UNDER_LOAD,
     surplus: [0, 2],
     startsMs: 500,
     keys: [2, 3, 8],
     bound: [0, 0.5, 1],
-    locks: { asks: [0, 20] },
+    locks: { requests: [0, 20] },
     faults: {
       break: [0, 4],
       partition: [0, 2],

@@ -12,10 +12,11 @@ import type * as KvModule from '../../../kv/index.ts';
 import type * as LocalModule from '../../../kv/bucket/local.ts';
 import type * as ScriptsModule from '../../../kv/bucket/redis/scripts.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
-import type * as LockMessagesModule from '../../../kv/locks/messages.ts';
-import type * as LockTimesModule from '../../../kv/locks/times.ts';
+import type * as LockMessagesModule from '../../../kv/coordination/service/messages.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
 import type * as ExitModule from '../../../runtime/term/exit-reason.ts';
+import type * as InternalModule from '../../../runtime/internal.ts';
+import type * as SupervisorsModule from '../../../supervisors/index.ts';
 import { repositoryRoot } from '../../tooling/repository.ts';
 import { replaceOnce } from '../replace.ts';
 
@@ -32,6 +33,11 @@ export type System = Pick<
   | 'CASPaxos'
   | 'kv'
   | 'withLock'
+  | 'withLocks'
+  | 'leader'
+  | 'cron'
+  | 'once'
+  | 'StoreError'
   | 'Cluster'
   | 'Bucket'
   | 'Paxtor'
@@ -42,7 +48,8 @@ export type System = Pick<
   Pick<typeof LocalModule, 'localBucket'> &
   Pick<typeof WireModule, 'pushReply' | 'replyTerm'> &
   Pick<typeof LockMessagesModule, 'LOCK_BUCKET' | 'LOCK_SERVER'> &
-  Pick<typeof LockTimesModule, 'leastTakeoverMs'> &
+  Pick<typeof SupervisorsModule, 'GenServer' | 'Supervisor' | 'Next' | 'CallError' | 'StartError'> &
+  Pick<typeof InternalModule, 'innerOf'> &
   Pick<typeof ReplicaModule, 'storageAt'> &
   Pick<typeof ExitModule, 'Exit'>;
 
@@ -58,10 +65,11 @@ const MODULES = [
   'kv/bucket/local',
   'kv/bucket/redis/scripts',
   'kv/bucket/wire',
-  'kv/locks/messages',
-  'kv/locks/times',
+  'kv/coordination/service/messages',
   'kv/storage/replica',
+  'runtime/internal',
   'runtime/term/exit-reason',
+  'supervisors/index',
 ] as const;
 const PARTS = ['runtime', 'supervisors', 'kv'] as const;
 const COMPILED = fileURLToPath(new URL('../../../', import.meta.url));

@@ -2,13 +2,16 @@
  * The cluster of a run: machines as the seed has drawn them. What happens to them is planned in `faults.ts`, what is
  * asked of them in `workload.ts`, and what must hold is in `checks.ts`.
  */
+import type { Registers } from '../../../kv/backends/registers.ts';
+import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
-import type { Machine } from '../../../kv/testing/life.ts';
+import type { Life, Machine } from '../../../kv/testing/life.ts';
 import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { BucketContext, QuorateOptions, System } from './system.ts';
+import { UnreliableRegisters, type BackendState } from './unreliable-registers.ts';
 
 export type { Site } from '../../../kv/testing/world.ts';
 
@@ -20,6 +23,7 @@ export class World extends SimulatedWorld {
   readonly parameters: Parameters;
   /** The machines that have lost their data directory. They must not bootstrap a second cluster. */
   readonly wiped: Set<Site> = new Set();
+  readonly backend: BackendState = { isHealed: false, expiredLeases: new Set() };
 
   constructor(system: System, seed: number, parameters: Parameters, print: ((line: string) => void) | null) {
     const { latencyMs, saveMs, locks } = parameters;
@@ -35,17 +39,14 @@ export class World extends SimulatedWorld {
 
   protected override optionsOf(site: Site): QuorateOptions {
     const { clusterSize, netTicktimeMs, storage, replaceAfterMs, locks } = this.parameters;
-    const times = locks === null ? null : { ...locks.times, takeoverMs: this.system.leastTakeoverMs(locks.times) };
     const bootstrap = this.wiped.has(site) ? 'join' : 'new';
-    return {
-      clusterSize,
-      netTicktimeMs,
-      storage,
-      replaceAfterMs,
-      bootstrap,
-      locks: times ?? false,
-      globalNames: times === null,
-    };
+    const options = { clusterSize, netTicktimeMs, storage, replaceAfterMs, bootstrap } as const;
+    if (locks === null) return { ...options, locks: false };
+    const life = site.life as Life;
+    // in-small.ts makes the library call this function.
+    const wrapRegisters = (inner: Registers): Registers => new UnreliableRegisters(inner, this, life, locks);
+    if (locks.backendFaults > 0) Object.assign(life.env, { wrapRegisters });
+    return { ...options, leaseMs: locks.leasesMs[site.place] as number };
   }
 
   /** The one that the scenario is about. */
@@ -72,8 +73,8 @@ export class World extends SimulatedWorld {
   }
 }
 
-/** Whoever has a lock on the slowest machine stops as late as he may, and the others let the next one in early. */
-function worstClock({ times, slowest }: LockParameters, place: number): Pick<Machine, 'rate' | 'lateMs'> {
-  const isSlow = place === slowest;
-  return { rate: isSlow ? 1 - CLOCK_ERROR : 1 + CLOCK_ERROR, lateMs: isSlow ? times.stopMs - 1 : 0 };
+/** A holder on the slowest machine stops as late as it may, and the other machines expire its lease early. */
+function worstClock({ leasesMs, slowest }: LockParameters, place: number): Pick<Machine, 'rate' | 'lateMs'> {
+  if (place !== slowest) return { rate: 1 + CLOCK_ERROR, lateMs: 0 };
+  return { rate: 1 - CLOCK_ERROR, lateMs: leaseTimes(leasesMs[place] as number).stopMs - 1 };
 }

@@ -1,0 +1,105 @@
+/**
+ * Registers that fail in every way that their interface allows: requests and replies are late, outcomes are unknown,
+ * and hints are lost or out of order. Faults of the network rarely produce these cases.
+ */
+import type {
+  BackendOptions,
+  ChangeResult,
+  HintListener,
+  RegisterChange,
+  Registers,
+  Versioned,
+} from '../../../kv/backends/registers.ts';
+import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
+import type { Life } from '../../../kv/testing/life.ts';
+import { Violation } from '../invariants.ts';
+import type { LockParameters } from './lock-plan.ts';
+import type { World } from './world.ts';
+
+/** What the registers of all nodes in a run share. */
+export interface BackendState {
+  isHealed: boolean;
+  readonly expiredLeases: Set<string>;
+}
+
+export class UnreliableRegisters implements Registers {
+  readonly #inner: Registers;
+  readonly #world: World;
+  readonly #life: Life;
+  readonly #locks: LockParameters;
+  /** Changes that were reported as `unknown`. They take effect after the next change, unless that change writes. */
+  readonly #pending = new Map<string, RegisterChange>();
+
+  constructor(inner: Registers, world: World, life: Life, locks: LockParameters) {
+    this.#inner = inner;
+    this.#world = world;
+    this.#life = life;
+    this.#locks = locks;
+  }
+
+  async read(key: string, options?: BackendOptions): Promise<Versioned | null> {
+    await this.#delay();
+    if (this.#strikes(0.3)) throw this.#error('not-applied');
+    return this.#inner.read(key, options).finally(() => this.#delay());
+  }
+
+  async change(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
+    await this.#delay();
+    if (this.#strikes(0.3)) throw this.#error('not-applied');
+    if (this.#strikes(1)) {
+      this.#pending.set(key, change);
+      throw this.#error('unknown');
+    }
+    const pending = this.#pending.get(key);
+    this.#pending.delete(key);
+    const result = await this.#apply(key, change, options);
+    if (pending !== undefined && !result.isWritten) await this.#apply(key, pending).catch(() => null);
+    await this.#delay();
+    if (this.#strikes(0.5)) throw this.#error('unknown');
+    return result;
+  }
+
+  list(prefix: string): ReturnType<Registers['list']> {
+    return this.#inner.list(prefix);
+  }
+
+  onChange(prefix: string, listener: HintListener): () => void {
+    const { random, backend } = this.#world;
+    let isSubscribed = true;
+    const unsubscribe = this.#inner.onChange(prefix, (hint) => {
+      if (!backend.isHealed && random.chance(this.#locks.lostHints)) return;
+      const told =
+        hint !== null && this.#strikes(1) ? { key: hint.key, version: hint.version, value: undefined } : hint;
+      void this.#delay().then(() => isSubscribed && listener(told));
+    });
+    return () => {
+      isSubscribed = false;
+      unsubscribe();
+    };
+  }
+
+  /** Other nodes remember that a lease has expired, so its register must never exist again. */
+  async #apply(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
+    const { expiredLeases } = this.#world.backend;
+    const wasExpired = expiredLeases.has(key);
+    const result = await this.#inner.change(key, change, options);
+    if (result.current === null && key.startsWith(LEASE_PREFIX)) expiredLeases.add(key);
+    else if (wasExpired) this.#world.fail(new Violation(`${this.#life.machine.name} has revived an expired lease`));
+    return result;
+  }
+
+  async #delay(): Promise<void> {
+    if (!this.#strikes(1)) return;
+    const { random } = this.#world;
+    const delayMs = random.between(0, random.pick([0.1, 0.5, 1.5]) * random.pick(this.#locks.leasesMs));
+    await new Promise<void>((resolve) => this.#life.env.setTimer(delayMs, resolve, true));
+  }
+
+  #strikes(weight: number): boolean {
+    return !this.#world.backend.isHealed && this.#world.random.chance(weight * this.#locks.backendFaults);
+  }
+
+  #error(outcome: 'unknown' | 'not-applied'): Error {
+    return new this.#world.system.StoreError(outcome === 'unknown' ? 'unknown' : 'no_quorum', outcome, 'injected');
+  }
+}
