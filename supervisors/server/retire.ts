@@ -1,7 +1,7 @@
 /**
- * The planned exit of a server that another one will replace: `{system, From, {'$retire', IdleMs, ShutdownMs}}`. When no
- * call or cast has arrived for `IdleMs`, the server runs `terminate` and exits with `shutdown`. Calls that it has not
- * begun get `noproc`, which tells their callers that they can safely call the successor.
+ * The planned exit of a server that another one will replace: `{system, From, {'$retire', IdleMs}}`. When no call or
+ * cast has arrived for `IdleMs`, the server sends `'$retiring'` to the sender, runs `terminate` and exits with
+ * `shutdown`. Calls that it has not begun get `noproc`, which tells their callers that they can safely call again.
  */
 import { Exit, isTagged, type Atom, type Env, type Pid, type Self, type Tuple } from '../../runtime/index.ts';
 import {
@@ -19,30 +19,23 @@ import { SYSTEM } from '../atoms.ts';
 import { isRequest } from './call.ts';
 
 const RETIRE: Atom = nameAtom('$retire');
+export const RETIRING: Atom = nameAtom('$retiring');
 
 /** The call that the server was started for is still on its way. */
 const FIRST_USE_MS = 1000;
 
-export interface Retirement {
-  /** With 0, the server retires as soon as it has handled the messages before the request. */
-  readonly idleMs: number;
-  /** It is killed if `terminate` takes longer. */
-  readonly shutdownMs: number;
+/** With an `idleMs` of 0, the server retires as soon as it has handled the messages before this request. */
+export function askToRetire(self: Self, server: Pid, idleMs: number): void {
+  self.send(server, retireMessage(self.pid, idleMs));
 }
 
-export function askToRetire(self: Self, server: Pid, retirement: Retirement): void {
-  self.send(server, retireMessage(self.pid, retirement));
-}
-
-function retireMessage(from: Pid, { idleMs, shutdownMs }: Retirement): unknown {
-  return tuple3(SYSTEM, tuple2(from, RETIRE), tuple3(RETIRE, idleMs, shutdownMs));
+function retireMessage(from: Pid, idleMs: number): unknown {
+  return tuple3(SYSTEM, tuple2(from, RETIRE), tuple2(RETIRE, idleMs));
 }
 
 /** Returns null for any other system request. */
-export function readRetirement(request: unknown): Retirement | null {
-  if (!isTagged(request, RETIRE, 3)) return null;
-  const [, idleMs, shutdownMs] = request;
-  return typeof idleMs === 'number' && typeof shutdownMs === 'number' ? { idleMs, shutdownMs } : null;
+export function retireAfterMs(request: unknown): number | null {
+  return isTagged(request, RETIRE, 2) && typeof request[1] === 'number' ? request[1] : null;
 }
 
 /** Moves the calls and casts of a server on this thread behind the request to retire. */
@@ -60,8 +53,8 @@ export class IdleTimer {
   readonly #idleMs: number;
   #dueMs: number;
 
-  constructor(self: Self, { idleMs, shutdownMs }: Retirement) {
-    this.message = retireMessage(self.pid, { idleMs: 0, shutdownMs });
+  constructor(self: Self, requester: Pid, idleMs: number) {
+    this.message = retireMessage(requester, 0);
     this.#env = innerOf(self).scheduler.env;
     this.#idleMs = idleMs;
     this.#dueMs = this.#env.now() + Math.max(idleMs, FIRST_USE_MS);

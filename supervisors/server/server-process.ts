@@ -43,7 +43,7 @@ import type { ServerName } from '../start/names.ts';
 import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
 import { replyTo } from './call.ts';
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
-import { exitRetired, IdleTimer, readRetirement, refuseWaitingCalls } from './retire.ts';
+import { exitRetired, IdleTimer, refuseWaitingCalls, retireAfterMs, RETIRING } from './retire.ts';
 import { answerSystem, type SystemTarget } from './system.ts';
 
 /** What the loop needs of a server. */
@@ -345,17 +345,14 @@ class ServerProcess implements ServerFace, SystemTarget {
     assertAlive(this.self);
   }
 
-  async #retire(shutdownMs: number): Promise<void> {
+  async #retire(requester: Pid): Promise<void> {
     const { self } = this;
-    const kill = (): void => exitRetired(self, Exit.killed);
-    const timer = shutdownMs === Infinity ? null : innerOf(self).scheduler.env.setTimer(shutdownMs, kill, true);
+    self.send(requester, RETIRING);
     try {
       await this.#leave(Exit.shutdown);
     } catch (failure) {
       refuseWaitingCalls(self);
       throw failure;
-    } finally {
-      timer?.cancel();
     }
     exitRetired(self, Exit.shutdown);
   }
@@ -370,10 +367,10 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   #system(from: From, request: unknown): Promise<void> | null {
-    const retirement = readRetirement(request);
-    if (retirement?.idleMs === 0) return this.#retire(retirement.shutdownMs);
-    if (retirement !== null) {
-      this.#idle = new IdleTimer(this.self, retirement);
+    const idleMs = retireAfterMs(request);
+    if (idleMs === 0) return this.#retire(from[0]);
+    if (idleMs !== null) {
+      this.#idle = new IdleTimer(this.self, from[0], idleMs);
       return null;
     }
     const end = answerSystem(this, from, request);

@@ -85,7 +85,10 @@ export async function lookUpSingleton(self: Self, ref: SingletonRef): Promise<Pi
 export async function moveSingleton(self: Self, ref: SingletonRef): Promise<Pid> {
   const at = innerOf(self).scheduler;
   const holder = await holderWithin(self, ref, at.env.now() + ref.timeoutMs);
-  if (holder !== null) await askOrNull(self, holder.pid, MOVE, ref.timeoutMs);
+  if (holder !== null) {
+    assertSameClass(ref, holder.data as string | null);
+    await askOrNull(self, holder.pid, MOVE, ref.timeoutMs);
+  }
   lookupsAt.get(at)?.delete(ref.lockKey);
   return findSingleton(at, ref);
 }
@@ -99,10 +102,15 @@ function isSameClass({ classId }: SingletonRef, running: string | null): boolean
 }
 
 /** @throws `invalid_value` */
-function checkedPid(ref: SingletonRef, { pid, classId }: Location): Pid {
-  if (isSameClass(ref, classId)) return pid;
-  const fields = { name: describeValue(ref.key), running: classId ?? '', requested: ref.classId ?? '' };
+function assertSameClass(ref: SingletonRef, running: string | null): void {
+  if (isSameClass(ref, running)) return;
+  const fields = { name: describeValue(ref.key), running: running ?? '', requested: ref.classId ?? '' };
   throw coordinationError('singleton_class_differs', 'not-applied', fields);
+}
+
+function checkedPid(ref: SingletonRef, { pid, classId }: Location): Pid {
+  assertSameClass(ref, classId);
+  return pid;
 }
 
 function startLookup(at: Scheduler, ref: SingletonRef, lookups: Map<RegisterKey, Lookup>): Lookup {

@@ -2,7 +2,7 @@
  * The runner of a singleton: a process that holds the lock on the name, starts the singleton as its child, tells callers
  * the child's pid, and exits with it. It runs on the singleton's thread, so that it can end the singleton at once.
  */
-import { Exit, isExit, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import { Exit, isDown, isExit, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
 import {
   assertAlive,
   describeValue,
@@ -15,12 +15,11 @@ import {
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { isRequest, replyTo, type RequestMessage } from '../../../supervisors/server/call.ts';
-import { askToRetire, exitRetired, skipBacklog } from '../../../supervisors/server/retire.ts';
+import { askToRetire, exitRetired, RETIRING, skipBacklog } from '../../../supervisors/server/retire.ts';
 import { moduleOf } from '../../../supervisors/start/start-class.ts';
 import { endChild, startChildProcess } from '../../../supervisors/supervisor/start-child.ts';
 import { asStoreError } from '../../errors.ts';
 import { markInternal, sleepInProcess } from '../../server/processes.ts';
-import { pause } from '../../server/waiting.ts';
 import { acquire } from '../locks/acquire.ts';
 import type { Hold, LockHold } from '../locks/hold.ts';
 import { isLockLostReason, lockLostReason } from '../locks/process-lock.ts';
@@ -147,7 +146,7 @@ class Runner {
     const self = this.#self;
     const { idleMs, classId } = this.#job;
     this.#tree.onStarted(pid);
-    if (idleMs !== null && this.#isServer(pid)) askToRetire(self, pid, { idleMs, shutdownMs: this.#shutdownMs });
+    if (idleMs !== null && this.#isServer(pid)) askToRetire(self, pid, idleMs);
     // The signal aborts while the lock is still held only when the node shuts down.
     const leave = (): void => void (hold.state !== 'released' && innerOf(self).alive && self.send(self.pid, MOVED));
     if (hold.signal.aborted) leave();
@@ -157,7 +156,7 @@ class Runner {
       if (isWhere(message)) replyTo(self, message[1], tuple(OK, pid, hold.token, classId));
       else if (isChildExit(message)) return message.reason;
       else if (isAnyExit(message)) return this.#stop(pid, message.reason);
-      else if (message === MOVED) return this.#stop(pid, MOVED);
+      else if (message === MOVED || message === RETIRING) return this.#stop(pid, MOVED);
       else if (isMove(message)) {
         const isMoving = await runProcess(this.#at, (own) => this.#queueSuccessor(own)).catch(() => false);
         if (!isMoving) replyTo(self, message[1], OK);
@@ -166,26 +165,30 @@ class Runner {
     }
   }
 
-  /** Lets a server finish its running call, and ends any other process as a supervisor would. */
+  /** Ends the singleton as a supervisor would, and resolves to `reason`. */
   async #stop(pid: Pid, reason: unknown): Promise<unknown> {
-    const self = this.#self;
     const { key, shutdown } = this.#job;
-    let exitReason: unknown;
-    if (shutdown === 'brutalKill' || !this.#isServer(pid)) exitReason = await endChild(self, pid, shutdown);
-    else {
-      const shutdownMs = this.#shutdownMs;
-      const backlogMs = Math.min(BACKLOG_MS, shutdownMs / 2);
-      askToRetire(self, pid, { idleMs: 0, shutdownMs });
-      let exit = await self.receive(isExit(pid), { timeoutMs: backlogMs, otherwise: null });
-      if (exit === null) skipBacklog(self, pid);
-      exit ??= await self.receive(isExit(pid), { timeoutMs: shutdownMs - backlogMs, otherwise: null });
-      const process = exit === null ? this.#at.find(pid) : undefined;
-      if (process !== undefined) exitRetired(process, Exit.killed);
-      exitReason = exit?.reason ?? Exit.killed;
-    }
+    const exitReason = await (this.#isServer(pid) ? this.#retire(pid) : endChild(this.#self, pid, shutdown));
     if (exitReason === Exit.killed && shutdown !== 'brutalKill')
       log(this.#at, { code: 'singleton_killed', key: describeValue(key) });
     return reason;
+  }
+
+  /** Lets a server finish its running call, and resolves to its exit reason. */
+  async #retire(pid: Pid): Promise<unknown> {
+    const self = this.#self;
+    const shutdownMs = this.#shutdownMs;
+    let exit = null;
+    if (shutdownMs > 0) {
+      const backlogMs = Math.min(BACKLOG_MS, shutdownMs / 2);
+      askToRetire(self, pid, 0);
+      exit = await self.receive(isExit(pid), { timeoutMs: backlogMs, otherwise: null });
+      if (exit === null) skipBacklog(self, pid);
+      exit ??= await self.receive(isExit(pid), { timeoutMs: shutdownMs - backlogMs, otherwise: null });
+    }
+    const process = this.#at.find(pid);
+    if (process !== undefined) exitRetired(process, Exit.killed);
+    return exit?.reason ?? Exit.killed;
   }
 
   /** Resolves to whether a runner on another node waits for the lock. It starts one if there is no standby. */
@@ -196,10 +199,13 @@ class Runner {
       (await liveEntries(at, key)).some(({ pid }) => pid.node !== own.node);
     if (await isQueued()) return true;
     const node = this.#role === 'standby' ? null : await chooseOtherNode(own, this.#job);
-    if (node === null || (await startRunnerOn(own, node, this.#job, 'successor')) === null) return false;
-    for (const deadlineMs = at.env.now() + ON_DEMAND_MS; at.env.now() < deadlineMs; await pause(at.env, POLL_MS))
-      if (await isQueued()) return true;
-    return false;
+    const successor = node === null ? null : await startRunnerOn(own, node, this.#job, 'successor');
+    if (successor === null) return false;
+    // The successor exits if it does not get into the queue, as when its node shuts down.
+    const hasExited = isDown(own.monitor(successor));
+    while (!(await isQueued()))
+      if ((await own.receive(hasExited, { timeoutMs: POLL_MS, otherwise: null })) !== null) return false;
+    return true;
   }
 
   #answerAll(answer: unknown): void {

@@ -1,15 +1,11 @@
-/**
- * `{ global }` names on the store: one holder in the whole cluster, found from every node and every thread, free when
- * the holder has ended.
- */
+/** `{ global }` names: each has one holder in the cluster, which every node and thread finds until it exits. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { globalKey } from '../../../kv/node/global-names.ts';
-import { LOCK_BUCKET } from '../../../kv/locks/messages.ts';
-import { PaxosKV, startQuorate, type Quorate } from '../../../kv/index.ts';
+import { startQuorate, type Quorate } from '../../../kv/index.ts';
+import { simulate } from '../../../kv/testing/index.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { atom, Exit, isDown, tuple, type Pid } from '../../../runtime/index.ts';
 import { pidThread } from '../../../runtime/term/pid.ts';
@@ -20,10 +16,11 @@ import { freePort } from '../../kit/ports.ts';
 import { PlacedCounter } from '../../supervisors/placed-counter.ts';
 import { eventually, InsideCluster } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { LogRecorder } from '../../kit/log.ts';
+import { times } from '../../kit/soak.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
-const cluster = new ThreeNodes();
+const cluster = new ThreeNodes({ leaseMs: 2000 });
 const { on } = cluster;
 let count = 0;
 
@@ -44,7 +41,7 @@ function newName(): { readonly global: unknown } {
   return { global: tuple(atom('name'), count) };
 }
 
-/** Waits until nobody has the name, as each node sees it. */
+/** Waits until every node finds the name free. */
 async function free(name: { readonly global: unknown }): Promise<void> {
   for (const n of [1, 2, 3]) await eventually(async () => (await on(n, () => GenServer.whereis(name))) === undefined);
 }
@@ -63,7 +60,7 @@ test('a server started under a global name on one node is called from another, a
   assert.equal(await on(2, async () => Counter.call(await Counter.start(7, { name }), 'get')), 7);
 });
 
-test('of starts on all nodes at once one has the name, and the others are told who it is', async () => {
+test('one of several concurrent starts gets the name, and the others get the pid of its holder', async () => {
   const name = newName();
   const starts = await Promise.allSettled([1, 2, 3].map((n) => on(n, () => Counter.start(n, { name }))));
   const started = starts.filter((start) => start.status === 'fulfilled');
@@ -86,7 +83,7 @@ test('a holder that is killed frees the name for every node', async () => {
   );
 });
 
-test('a supervisor starts a named child again at once: a name of a dead process of its node is waited for', () =>
+test('a supervisor can restart a named child at once', () =>
   on(1, async (self) => {
     const name = newName();
     const tree = await Supervisor.startLink({ children: [Counter.childSpec(3, { id: 'c', name })] });
@@ -100,15 +97,16 @@ test('a supervisor starts a named child again at once: a name of a dead process 
     await Supervisor.stop(tree);
   }));
 
-test('an init that refuses frees its name before the starter knows', async () => {
+test('a failed init frees the name before the start rejects', async () => {
   const name = newName();
   await on(1, async () => {
     await assert.rejects(Counter.start(-1, { name }), { code: 'start_failed' });
-    assertAnswer(await PaxosKV.get(globalKey(name.global), { bucket: LOCK_BUCKET }), { ok: false, error: 'not_found' });
+    assert.equal(await GenServer.whereis(name), undefined);
+    await Counter.start(0, { name });
   });
 });
 
-test('casts and calls of one process arrive in the order they were made; requests by such a name are answered', async () => {
+test('casts and calls of one process arrive in order, and sendRequest works', async () => {
   const name = newName();
   await on(1, () => Counter.start(0, { name }));
   await on(2, async (self) => {
@@ -123,7 +121,7 @@ test('casts and calls of one process arrive in the order they were made; request
   });
 });
 
-test('who stands by for a name has it as soon as he sees the end of its holder, or of its node', async () => {
+test('a process can register the name as soon as it sees the holder or its node go down', async () => {
   const takeOver = async (end: (holder: Pid) => Promise<unknown>): Promise<void> => {
     const name = newName();
     const holder = await on(3, () => Counter.start(0, { name }));
@@ -140,10 +138,10 @@ test('who stands by for a name has it as soon as he sees the end of its holder, 
   };
   for (let i = 0; i < 10; i++) await takeOver((holder) => on(3, async (self) => self.exit(holder, Exit.kill)));
   await takeOver(() => cluster.crash(cluster.nodes[2]));
-  cluster.nodes[2] = await cluster.start(3);
+  cluster.nodes[2] = await cluster.start(3, { leaseMs: 2000 });
 });
 
-test('without a quorum a name is neither given nor looked up, and a cast is lost without harm', async () => {
+test('without a quorum, starts and lookups reject and casts are dropped', async () => {
   const alone = new InsideCluster();
   const node = await alone.start(1, { clusterSize: 3 });
   try {
@@ -158,6 +156,60 @@ test('without a quorum a name is neither given nor looked up, and a cast is lost
     await alone.end();
   }
 });
+
+test('a holder that is disconnected from one node and later from the other stays the only holder', () =>
+  simulate({ seeds: times(12) }, async (simulated) => {
+    const [n1, n2, n3] = simulated.nodes;
+    const name = newName();
+    const pid = await n1.run(() => Counter.start(1, { name }));
+    for (const peer of [n2, n3]) {
+      simulated.cut(n1, peer);
+      for (const [from, to] of [
+        [n1, peer],
+        [peer, n1],
+      ] as const)
+        from.quorate.node.disconnect(to.quorate.node.name);
+      const rival = peer.run(() => Counter.start(2, { name }));
+      const healed = simulated.advance(1000).then(() => simulated.heal());
+      await Promise.all([assert.rejects(rival, { code: 'already_started', pid }), healed, simulated.advance(11_000)]);
+    }
+    for (const node of simulated.nodes) assert.equal(await node.run(() => Counter.call(name, 'get')), 1);
+  }));
+
+test('a partitioned holder exits with lock_lost before the next holder registers', () =>
+  simulate({ seeds: times(12) }, async (simulated) => {
+    const [n1, n2] = simulated.nodes;
+    const name = newName();
+    const pid = await n1.run(() => Counter.start(1, { name }));
+    const down = n1.run((self) => self.receive(isDown(self.monitor(pid))));
+    simulated.cut(n1);
+    await n2.run(async () => {
+      const isTaken = (error: unknown): boolean => hasCode(error, 'already_started') || assert.fail(error as Error);
+      while (await Counter.start(2, { name }).then(() => false, isTaken));
+      assert.equal(n1.quorate.node.isAlive(pid), false);
+    });
+    assert.deepEqual((await down).reason, tuple(atom('lock_lost'), name.global));
+    simulated.heal();
+    await simulated.advance(10_000);
+    for (const node of simulated.nodes) assert.equal(await node.run(() => Counter.call(name, 'get')), 2);
+  }));
+
+for (const nodes of [1, 3]) {
+  test(`a supervised holder logs no warning or error when one of ${nodes} nodes stops`, () =>
+    simulate({ nodes }, async (simulated) => {
+      const [n1, ...others] = simulated.nodes;
+      const name = newName();
+      const log = new LogRecorder();
+      await n1.run(() => Supervisor.startLink({ children: [Counter.childSpec(3, { name })] }));
+      n1.quorate.on('log', log.logger);
+      await simulated.stop(n1);
+      assert.deepEqual(
+        log.entries.filter(({ level }) => level === 'error' || level === 'warn'),
+        [],
+      );
+      for (const node of others) assert.equal(await node.run(() => GenServer.whereis(name)), undefined);
+    }));
+}
 
 const THREADS = 'threads@127.0.0.1';
 
@@ -192,7 +244,7 @@ async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
   return [member, client];
 }
 
-test('the name of one that has ended on another node is free at once, whichever thread there answers first', async (t) => {
+test('the name of a server that has stopped on another node is free at once', async (t) => {
   const [, client] = await startTwo(t);
   await client.node.run(async () => {
     const options = { name: newName(), node: THREADS };
@@ -202,7 +254,7 @@ test('the name of one that has ended on another node is free at once, whichever 
   });
 });
 
-test('a name of a registry is looked for on the node that the server is started on', async (t) => {
+test('a registry name is resolved on the node where the server starts', async (t) => {
   const [member, client] = await startTwo(t);
   await member.node.run(async (self) => self.unlink(await Registry.startLink({ name: 'there', keys: 'unique' })));
   const start = (): Promise<Pid> => Counter.start(1, { node: THREADS, name: Registry.via('there', 1) });
@@ -210,12 +262,12 @@ test('a name of a registry is looked for on the node that the server is started 
   await assert.rejects(client.node.run(start), { code: 'already_started' });
 });
 
-test('a node that has as many names as it may gets its store back, and stops in order', async (t) => {
+test('a node whose table of local names is full restarts its store and shuts down gracefully', async (t) => {
   const [member, client] = await startTwo(t);
   const spawn = (): Pid => member.node.spawn((self) => self.receive(), { name: `name ${count++}` });
   const fill = (): void => assert.throws(() => Array.from({ length: NAMES_MAX }, spawn), { code: 'system_limit' });
   fill();
-  // with the names that were the store's
+  // This takes the slots that the store's names had.
   const refilled = new Promise((resolve) => member.node.on('thread', (_, what) => what !== 'lost' && resolve(fill())));
   member.node.killThread(member.node.systemThread);
   await refilled;
@@ -225,10 +277,9 @@ test('a node that has as many names as it may gets its store back, and stops in 
   assert.deepEqual(await paxosKvOf(client).put('key', 2, { noQuorum: 'retry' }), { ok: true, value: 1 });
 });
 
-test('servers on worker threads and threads of their own have global names, and are called from there', async (t) => {
+test('worker threads and isolated processes can hold and call global names', async (t) => {
   const [quorate] = await startTwo(t);
   await quorate.node.run(async (self) => {
-    await PaxosKV.waitForBucket(LOCK_BUCKET);
     const name = { global: 'far' };
     const far = await PlacedCounter.start(5, { thread: 2, name });
     assert.equal(pidThread(far), 2);

@@ -1,67 +1,90 @@
-/**
- * A node that stands by for a singleton in its supervision tree, as a program of its own for tests (see
- * cluster-program.ts).
- */
+/** An OS process whose node runs singletons and follows the commands of a test (see cluster-program.ts). */
 import { Paxtor, startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import type { Pid } from '../../../runtime/index.ts';
-import { GenServer, Next, Supervisor } from '../../../supervisors/index.ts';
+import { GenServer, getState, Next, Supervisor } from '../../../supervisors/index.ts';
 import type { Call, CallResult, From, InitResult } from '../../../supervisors/index.ts';
 import type { Answer } from './node-program.ts';
 
-export type NamesOp = 'ready' | 'stands' | 'add' | 'runs';
+export type NamesOp = 'ready' | 'standBy' | 'hasTree' | 'add' | 'probe' | 'running' | 'addToMany' | 'stop';
 
 interface NamesCommand {
   readonly id: number;
   readonly op: NamesOp;
+  readonly args: readonly unknown[];
 }
 
-/** Runs of the singleton on this node, and those of them that ended. */
-let starts = 0;
-let ends = 0;
+const CALL = { timeoutMs: 60_000 };
+const CALLERS = 100;
 
-/** Counts, and says on which node. */
-class Counter extends GenServer<number, Call<'add', readonly [count: number, node: string]>> {
-  override init(_args: void, handed?: unknown): InitResult<number> {
-    starts += 1;
-    this.self.signal.addEventListener('abort', () => (ends += 1));
-    return Next.ok((handed as number | undefined) ?? 0);
+/** The number of singletons that run on this node. */
+let running = 0;
+let tree: Pid | null = null;
+
+class Counter extends GenServer<number, Call<'add', [count: number, node: string]>> {
+  override init(): InitResult<number> {
+    running += 1;
+    this.self.signal.addEventListener('abort', () => (running -= 1));
+    return Next.ok(0);
   }
-  override handleCall(_request: 'add', _from: From, count: number): CallResult<number, readonly [number, string]> {
+
+  override handleCall(_request: 'add', _from: From, count: number): CallResult<number, [number, string]> {
     return Next.reply([count + 1, this.self.node], count + 1);
-  }
-  override handOver(count: number): number {
-    return count;
   }
 }
 
 const quorate = await startQuorate(JSON.parse(process.argv[2] ?? '{}') as QuorateOptions);
-const name = Paxtor.name('counter', Counter);
-let tree: Pid | null = null;
+const name = Paxtor.name('counter', Counter, CALL);
 
-async function carryOut(op: NamesOp): Promise<unknown> {
+/** The supervisor tolerates no restart, so it is alive only if it has never seen a failure. */
+function startTree(): Promise<Pid> {
+  return quorate.node.run(async (self) => {
+    const started = await Supervisor.startLink({ children: [Paxtor.childSpec('counter', Counter)], intensity: 0 });
+    self.unlink(started);
+    return started;
+  });
+}
+
+/** Calls this many singletons. Those that do not run yet start on this node. */
+async function addToMany(count: number): Promise<void> {
+  let next = 0;
+  const callRest = async (): Promise<void> => {
+    while (next < count) await Counter.call(Paxtor.name(next++, Counter, { ...CALL, placement: 'local' }), 'add', CALL);
+  };
+  await Promise.all(Array.from({ length: CALLERS }, () => quorate.node.run(callRest)));
+}
+
+async function carryOut({ op, args }: NamesCommand): Promise<unknown> {
   switch (op) {
     case 'ready':
-      await quorate.ready();
-      tree = await quorate.node.run(async (self) => {
-        // it may never have to start one again
-        const init = { children: [Paxtor.childSpec('counter', Counter)], intensity: 0 };
-        const started = await Supervisor.startLink(init, { self });
-        self.unlink(started);
-        return started;
-      });
-      return true;
-    case 'stands':
+      return void (await quorate.ready());
+    case 'standBy':
+      return void (tree = await startTree());
+    case 'hasTree':
       return tree !== null && quorate.node.isAlive(tree);
     case 'add':
-      return quorate.node.run(() => Counter.call(name, 'add', { timeoutMs: 20_000 }));
-    case 'runs':
-      return starts > ends;
+      return quorate.node.run(() => Counter.call(name, 'add', CALL));
+    case 'probe':
+      return quorate.node
+        .run(() => getState(name, { timeoutMs: 500 }))
+        .then(
+          () => true,
+          () => false,
+        );
+    case 'running':
+      return running;
+    case 'addToMany':
+      return addToMany(args[0] as number);
+    case 'stop': {
+      const startedMs = performance.now();
+      await quorate.stop();
+      return performance.now() - startedMs;
+    }
   }
 }
 
-process.on('message', ({ id, op }: NamesCommand) => {
-  const answer = (rest: object): unknown => process.send?.({ id, ...rest } satisfies Answer);
-  carryOut(op).then(
+process.on('message', (command: NamesCommand) => {
+  const answer = (rest: object): unknown => process.send?.({ id: command.id, ...rest } satisfies Answer);
+  carryOut(command).then(
     (value) => answer({ value }),
     (error: unknown) => answer({ error: { code: (error as { code?: unknown }).code, message: String(error) } }),
   );

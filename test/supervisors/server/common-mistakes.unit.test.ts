@@ -13,7 +13,6 @@ import {
   Task,
 } from '../../../supervisors/index.ts';
 import type { CastResult, InitResult } from '../../../supervisors/index.ts';
-import { askToHandOver } from '../../../supervisors/server/hand-over.ts';
 import { startable, STARTABLE } from '../../../supervisors/start/start-class.ts';
 import { createTestNode } from '../kit.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';
@@ -133,15 +132,4 @@ test('a continuation beside a timeout that is undefined', () =>
     }
     await Untimed.startLink(self.pid);
     assert.equal(await self.receive(), 'continued');
-  }));
-
-class Leaving extends GenServer<null> {
-  override init = (): InitResult<null> => Next.ok(null);
-  override handOver = (): unknown => ({ at: new URL('http://host') });
-}
-
-test('an instance of a class in what is handed over', () =>
-  node.run(async (self) => {
-    const { reason } = await self.receive(isDown(askToHandOver(self, await Leaving.start(), 0, 5000)));
-    assert.match(String((reason as unknown[])[0]), /handOver\(\)\.at/);
   }));

@@ -135,15 +135,15 @@ test('sys of Erlang gets state and status of a server of ours, suspends, traces 
   await erlang.printed(/^unknown .*unknown_system_msg/m);
 });
 
-test('a hand-over that runs out of time ends its server only, whatever is in the mailbox', () =>
+test('a retirement ends only its server, even with malformed messages in the mailbox', () =>
   node.run(async (self) => {
     class Slow extends GenServer<null> {
       override init = () => Next.ok(null);
-      override terminate = () => new Promise<void>(() => undefined);
+      override terminate = () => new Promise<void>(setImmediate);
     }
     for (const mail of [tuple(atom('$gen_call'), 1, 1), tuple(atom('$gen_cast'), nested(DEPTH_MAX - 1))]) {
       const { pid, ref } = await Slow.startMonitor();
-      self.send(pid, tuple(atom('system'), tuple(self.pid, 1), tuple(atom('$hand_over'), 0, 0)));
+      self.send(pid, tuple(atom('system'), tuple(self.pid, 1), tuple(atom('$retire'), 0)));
       self.send(pid, mail);
       await self.receive(isDown(ref), { timeoutMs: 10_000 });
     }

@@ -1,26 +1,27 @@
-/** Singletons that always run: one of the nodes runs it, the others stand by, and none of their trees suffers. */
+/** Singletons that always run: one node runs the singleton, and the other nodes are standbys. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, withLock, type Hold } from '../../../../kv/index.ts';
-import { atom, Exit, isDown, tuple, type Pid, type Self } from '../../../../runtime/index.ts';
+import { Paxtor, type Hold } from '../../../../kv/index.ts';
+import { Exit, isDown, type Pid, type Self } from '../../../../runtime/index.ts';
 import { GenServer, Next, Registry, Supervisor } from '../../../../supervisors/index.ts';
 import type { CallResult, ChildSpec, InitResult } from '../../../../supervisors/index.ts';
 import { eventually, settled } from '../../kit/cluster-inside.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
+import { lockSingleton } from './kit.ts';
 
-const cluster = new ThreeNodes();
+const cluster = new ThreeNodes({ leaseMs: 2000 });
 const { on } = cluster;
 
-/** Every run that there was of a key, in the order of their starts. */
+/** All instances of each key, in the order of their starts. */
 const runs: Map<string, Run[]> = new Map();
 
 interface Run {
   readonly pid: Pid;
-  readonly token: string;
+  readonly token: number;
   isOver: boolean;
 }
 
-/** Does not want to end: it traps exits, and takes its time. */
+/** Traps exits and has a slow `terminate`. */
 class Stubborn extends GenServer<null, never, never, unknown, string> {
   override init(key: string): InitResult<null> {
     const { self } = this;
@@ -29,7 +30,7 @@ class Stubborn extends GenServer<null, never, never, unknown, string> {
     runs.set(key, all);
     assert.ok(
       all.every(({ isOver }) => isOver),
-      'two run at once',
+      'Two instances run at once.',
     );
     const run = { pid: self.pid, token: (Paxtor.hold() as Hold).token, isOver: false };
     self.signal.addEventListener('abort', () => (run.isOver = true));
@@ -44,7 +45,7 @@ class Stubborn extends GenServer<null, never, never, unknown, string> {
   }
 }
 
-class Deaf extends GenServer<null, never, never, unknown, null> {
+class Trapping extends GenServer<null, never, never, unknown, null> {
   override init(): InitResult<null> {
     this.self.trapExit(true);
     return Next.ok(null);
@@ -55,7 +56,7 @@ function newest(key: string): Run | undefined {
   return runs.get(key)?.at(-1);
 }
 
-/** A supervisor on each node, of one restart in five seconds. */
+/** Starts a supervisor on each node, which tolerates one restart in five seconds. */
 async function treesOf(child: ChildSpec): Promise<readonly Pid[]> {
   return Promise.all(
     cluster.nodes.map(({ node }) =>
@@ -73,11 +74,17 @@ function isAlive(pid: Pid): boolean {
   return at?.node.isAlive(pid) === true;
 }
 
+async function whileStolen(self: Self, key: string, work: () => Promise<void>): Promise<void> {
+  const hold = await lockSingleton(self, key, 'steal');
+  await work();
+  await hold.release();
+}
+
 async function stopTrees(trees: readonly Pid[]): Promise<void> {
   for (const [i, tree] of trees.entries()) await on(i + 1, () => Supervisor.stop(tree));
 }
 
-test('in the trees of three nodes one runs; when it is killed or stopped with its tree, another takes over', async () => {
+test('a standby takes over when the singleton is killed or its supervisor stops', async () => {
   const trees = await treesOf(Paxtor.childSpec('kept', Stubborn.childSpec('kept')));
   await eventually(() => newest('kept')?.isOver === false);
   const first = newest('kept') as Run;
@@ -95,44 +102,44 @@ test('in the trees of three nodes one runs; when it is killed or stopped with it
   assert.ok(newest('kept')?.isOver);
 });
 
-test('one whose lock is lost is ended at once with all below it, and its supervisor has nothing to restart', async () => {
+test('a lost lock ends the whole tree of a singleton, and does not count as a restart', async () => {
   const below = Supervisor.childSpec({ children: [Stubborn.childSpec('lost')] }, { id: 'below' });
   const trees = await treesOf(Paxtor.childSpec('lost', Supervisor.childSpec({ children: [below] })));
   for (let i = 1; i <= 5; i++) {
     await eventually(() => runs.get('lost')?.length === i);
     const run = newest('lost') as Run;
     assert.equal(run.isOver, false);
-    const isOver = await on(1, () =>
-      withLock(tuple(atom('$singleton'), 'lost'), { steal: true }, () => eventually(() => run.isOver, '', 50)),
-    );
-    assert.equal(isOver, undefined);
+    await on(1, (self) => whileStolen(self, 'lost', () => eventually(() => run.isOver)));
   }
   assert.ok(trees.every(isAlive));
   await stopTrees(trees);
 });
 
-for (const how of ['from outside', 'after its time', 'by the one above it']) {
-  test(`children of a supervisor that is killed ${how} do not outlast the lock`, () =>
+for (const how of ['from outside', 'after its shutdown time', 'by its parent']) {
+  test(`children of a supervisor that is killed ${how} do not outlive the lock`, () =>
     on(1, async (self) => {
-      const deaf = {
-        id: 'deaf',
+      const trapping = {
+        id: 'trapping',
         shutdown: 'infinity',
         start: (own: Self) => (child = own.spawnLink(ignoreExits)),
       } as const;
       let child = self.pid;
       const inner = Supervisor.childSpec(
-        { children: [deaf] },
-        { shutdown: how === 'by the one above it' ? 10 : 'infinity' },
+        { children: [trapping] },
+        { shutdown: how === 'by its parent' ? 10 : 'infinity' },
       );
-      const top = Supervisor.childSpec({ children: [inner] }, { shutdown: how === 'after its time' ? 10 : 'infinity' });
+      const top = Supervisor.childSpec(
+        { children: [inner] },
+        { shutdown: how === 'after its shutdown time' ? 10 : 'infinity' },
+      );
       const tree = await Supervisor.startLink({ children: [Paxtor.childSpec(how, { ...top, restart: 'temporary' })] });
       await eventually(() => child !== self.pid);
       const first = child;
       const pid = await Paxtor.whereis(Paxtor.name(how, top, { placement: 'local' }));
-      // who is only linked to it lives on
+      // A process that is only linked to the singleton must survive.
       self.trapExit(true);
       self.link(pid);
-      const next = withLock(tuple(atom('$singleton'), how), () => isAlive(first));
+      const next = lockSingleton(self, how, 'wait').then(() => isAlive(first));
       if (how === 'from outside') self.exit(pid, Exit.kill);
       await Supervisor.stop(tree);
       assert.equal(await next, false);
@@ -144,14 +151,14 @@ function ignoreExits(self: Self): Promise<unknown> {
   return self.receive(() => false);
 }
 
-test('a lock that is lost does not end the registry in which a supervisor below it has its name', () =>
-  on(1, async () => {
+test('a lost lock does not end a registry that a supervisor of the singleton is registered in', () =>
+  on(1, async (self) => {
     const registry = await Registry.startLink({ name: 'trees', keys: 'unique' });
     const named = Supervisor.childSpec({ children: [Stubborn.childSpec('named')] }, { name: Registry.via('trees', 1) });
     const top = Supervisor.childSpec({ children: [named] });
     const tree = await Supervisor.startLink({ children: [Paxtor.childSpec('named', top)] });
     await eventually(() => runs.has('named'));
-    await withLock(tuple(atom('$singleton'), 'named'), { steal: true }, async () => {
+    await whileStolen(self, 'named', async () => {
       await eventually(() => newest('named')?.isOver === true);
       await Supervisor.stop(tree);
     });
@@ -164,7 +171,7 @@ for (const when of ['runs', 'starts']) {
       const children: Pid[] = [];
       let bystander = self.pid;
       const linkedLater = async (own: Self): Promise<Pid> => {
-        const pid = await Deaf.start(null);
+        const pid = await Trapping.start(null);
         own.link(pid);
         if (when === 'runs') own.link((bystander = own.spawn(ignoreExits)));
         children.push(pid);
@@ -181,7 +188,7 @@ for (const when of ['runs', 'starts']) {
         children: [Paxtor.childSpec(when, Supervisor.childSpec({ children: specs }))],
       });
       await eventually(() => children.length === 2);
-      await withLock(tuple(atom('$singleton'), when), { steal: true }, async () => {
+      await whileStolen(self, when, async () => {
         await eventually(() => !children.some(isAlive));
         await Supervisor.stop(tree);
       });
@@ -189,7 +196,7 @@ for (const when of ['runs', 'starts']) {
     }));
 }
 
-test('an eager name runs before its first use, on whichever node, and again when it has ended', async () => {
+test('an eager singleton starts without a call, and again after it has exited', async () => {
   const names = await Promise.all(
     [1, 2, 3].map((n) => on(n, async () => Paxtor.name('eager', Stubborn.childSpec('eager'), { eager: true }))),
   );
@@ -205,9 +212,9 @@ test('an eager name runs before its first use, on whichever node, and again when
   }
 });
 
-test('what runs on a node that is cut off ends there before it starts elsewhere, and no supervisor restarts', async () => {
+test('a partitioned singleton exits before a standby starts it, and no supervisor fails', async () => {
   const trees = await treesOf(Paxtor.childSpec('cut', Stubborn.childSpec('cut')));
-  // on a machine that stalls the next one may lose its lock, too, and there is one more
+  // On a slow machine the successor may lose its lease too, so the number of instances is not known.
   const running = (): Run | undefined => runs.get('cut')?.find(({ isOver }) => !isOver);
   for (let i = 1; i <= 4; i++) {
     await eventually(() => running() !== undefined);
@@ -215,7 +222,7 @@ test('what runs on a node that is cut off ends there before it starts elsewhere,
     cluster.pull(pid.node);
     await eventually(() => ![undefined, pid.nodeAtom].includes(running()?.pid.nodeAtom));
     cluster.plugIn(pid.node);
-    // with both: the next one to be cut off may be the one at whose EPMD they would look for each other
+    // The next partition may isolate the node that serves EPMD, so all nodes must be connected before it.
     await eventually(() => cluster.nodes.every(({ status }) => status?.connected === 3));
     await settled(...cluster.nodes);
   }
@@ -223,7 +230,7 @@ test('what runs on a node that is cut off ends there before it starts elsewhere,
   await stopTrees(trees);
 });
 
-test('a node that is cut off from the quorum ends what it runs', async () => {
+test('a node without a quorum ends its singletons and starts none', async () => {
   const name = Paxtor.name('cut off', Stubborn.childSpec('cut off'), { placement: 'local' });
   await on(1, () => Paxtor.whereis(name));
   const run = newest('cut off') as Run;

@@ -1,4 +1,4 @@
-/** Whatever a supervisor starts can be the one process of a name, under any key. */
+/** Any child spec can be a singleton, and any term can be its key. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Paxtor, type Quorate, type SingletonSpec } from '../../../../kv/index.ts';
@@ -12,6 +12,7 @@ import {
   Task,
   Transition,
 } from '../../../../supervisors/index.ts';
+import { errorWith } from '../../../kit/errors.ts';
 import { InsideCluster } from '../../kit/cluster-inside.ts';
 
 const cluster = new InsideCluster();
@@ -58,12 +59,12 @@ for (const [what, spec] of Object.entries(specs)) {
   });
 }
 
-test('two classes of one name are refused; where a program is reloaded without ending, the newest counts', async (t) => {
+test('two classes with the same name are refused, unless a development server has reloaded the module', async (t) => {
   const made = (): SingletonSpec => class Reloaded extends Echo {};
   const [first, second, third] = [made(), made(), made()];
   const before = process.env['NODE_ENV'];
   t.after(() => (before === undefined ? delete process.env['NODE_ENV'] : (process.env['NODE_ENV'] = before)));
-  const refused = { code: 'invalid_value', message: /two classes called Reloaded/ };
+  const refused = errorWith('invalid_value', { classId: 'Reloaded' });
   await node.node.run(async () => {
     delete process.env['NODE_ENV'];
     Paxtor.name('a', first);
@@ -71,7 +72,7 @@ test('two classes of one name are refused; where a program is reloaded without e
     process.env['NODE_ENV'] = 'development';
     const pid = await Paxtor.whereis(Paxtor.name('a', second));
     assert.ok(pid.equals(await Paxtor.whereis(Paxtor.name('a', third))));
-    assert.throws(() => Paxtor.name('b', second), refused, 'both are there');
+    assert.throws(() => Paxtor.name('b', second), refused);
   });
 });
 

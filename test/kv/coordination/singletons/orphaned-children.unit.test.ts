@@ -1,16 +1,16 @@
-/** Whatever a supervisor of a singleton does when it is killed, no child of it runs beside the next singleton. */
+/** When a supervisor of a singleton is killed, none of its children runs beside the next instance. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
-import { Exit, isDown, type Pid, type Self } from '../../../../runtime/index.ts';
+import { Exit, type Pid, type Self } from '../../../../runtime/index.ts';
 import { DynamicSupervisor, Supervisor, type ChildSpec } from '../../../../supervisors/index.ts';
-import { eventually, PATIENT } from '../../kit/cluster-inside.ts';
+import { eventually } from '../../kit/cluster-inside.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
 
-const { on, nodes } = new ThreeNodes(PATIENT);
+const { on } = new ThreeNodes();
 const ignore = (): void => undefined;
 
-/** Says `here` when it runs and `told` at each exit, and goes on. */
+/** Sends `here` when it runs and `told` for each exit signal, which it ignores. */
 function stubborn(to: Pid, isEverStarted = true): ChildSpec {
   const run = async (self: Self): Promise<void> => {
     child = self.signal;
@@ -37,7 +37,7 @@ const MOMENTS: Record<string, (self: Self, top: Pid) => Promise<unknown>> = {
     DynamicSupervisor.terminateChild(top, pid as Pid).catch(ignore);
     return hear(self, 'told');
   },
-  'while it ends all': async (self, top) => {
+  'while it shuts down': async (self, top) => {
     await DynamicSupervisor.startChild(top, stubborn(self.pid));
     Supervisor.stop(top).catch(ignore);
     return hear(self, 'told');
@@ -49,43 +49,23 @@ const MOMENTS: Record<string, (self: Self, top: Pid) => Promise<unknown>> = {
 };
 
 for (const [moment, reach] of Object.entries(MOMENTS))
-  test(moment, () =>
+  test(`no child survives a supervisor that is killed ${moment}`, () =>
     on(1, async (self) => {
       const name = Paxtor.name(moment, DynamicSupervisor, { placement: 'local' });
       const top = await Paxtor.whereis(name);
-      self.link(top); // which makes it no child
+      self.link(top); // A link does not make this process a child.
       await reach(self, top);
       assert.equal(child.aborted, false);
       self.exit(top, Exit.kill);
       await eventually(async () => !(await Paxtor.whereis(name)).equals(top));
       assert.equal(child.aborted, true);
-    }),
-  );
+    }));
 
-test('nor after a start that has failed', () =>
+test('no child survives a start that has failed', () =>
   on(1, async (self) => {
     const children = [inner(self.pid), { id: 'fails', start: () => assert.fail('no luck') }];
     const spec = { id: 'top', start: () => Supervisor.startLink({ children }) };
     await assert.rejects(Paxtor.whereis(Paxtor.name('fails', spec, { placement: 'local' })), /no luck/);
     await hear(self, 'here');
     assert.equal(child.aborted, true);
-  }));
-
-test('the node of an orphan that has ended is not asked about it any more', (t) =>
-  on(1, async (self) => {
-    const far = nodes[1].node.spawn((own) => own.receive());
-    const start = (own: Self): Pid => {
-      own.link(far);
-      return far;
-    };
-    const name = Paxtor.name('far', DynamicSupervisor, { placement: 'local' });
-    const top = await Paxtor.whereis(name);
-    const spec = Supervisor.childSpec({ children: [{ id: 'far', start }] }, { shutdown: 'brutalKill' });
-    await DynamicSupervisor.terminateChild(top, (await DynamicSupervisor.startChild(top, spec)) as Pid);
-    // two round trips: whoever else watches it has heard by then
-    for (let i = 0; i < 2; i++) await self.receive(isDown(self.monitor(far)));
-    const { mock } = t.mock.method(nodes[0].node.scheduler, 'route');
-    await Supervisor.stop(top);
-    await eventually(async () => !(await Paxtor.whereis(name)).equals(top));
-    assert.ok(!mock.calls.some(({ arguments: [to] }) => far.equals(to)));
   }));

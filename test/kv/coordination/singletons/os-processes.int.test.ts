@@ -1,7 +1,6 @@
-/** A singleton in the supervision trees of real programs that are told to end, stand still, and are killed. */
+/** Singletons in OS processes with real disks that are stopped, paused and killed. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import type { LockTimes } from '../../../../kv/index.ts';
+import { test, type TestContext } from 'node:test';
 import { testProgram } from '../../../kit/package.ts';
 import { until } from '../../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
@@ -9,93 +8,108 @@ import type { NamesOp } from '../../kit/names-program.ts';
 
 type Program = NodeProgram<NamesOp>;
 
-const program = testProgram('kv/kit/names-program.js');
-/** A machine that is busy with starting programs must not cost anybody a lock. */
-const locks: LockTimes = { beatMs: 100, fenceMs: 2000, stopMs: 500, takeoverMs: 3000 };
-
 class Programs {
   readonly #cluster: ClusterProgram;
   readonly #all: Map<string, Program> = new Map();
+  readonly #hasStandbys: boolean;
 
-  constructor(cluster: ClusterProgram) {
+  private constructor(cluster: ClusterProgram, hasStandbys: boolean) {
     this.#cluster = cluster;
+    this.#hasStandbys = hasStandbys;
   }
 
-  async start(number: number): Promise<void> {
-    const started = (await this.#cluster.start(number)) as unknown as Program;
-    this.#all.set(this.#cluster.name(number), started);
+  static async start(t: TestContext, hasStandbys: boolean, options: object = {}): Promise<Programs> {
+    const program = testProgram('kv/kit/names-program.js');
+    const cluster = await ClusterProgram.create({ logger: false, ...options }, { program });
+    t.after(() => cluster.end());
+    const programs = new Programs(cluster, hasStandbys);
+    await Promise.all([1, 2, 3].map((number) => programs.startNode(cluster.name(number))));
+    return programs;
+  }
+
+  async startNode(name: string): Promise<void> {
+    const started = (await this.#cluster.start(Number(name[1]))) as unknown as Program;
+    this.#all.set(name, started);
     await started.ask('ready');
+    if (this.#hasStandbys) await started.ask('standBy');
   }
 
   at(name: string): Program {
     return this.#all.get(name) as Program;
   }
 
-  /** Counts by a call from another node than `besides`, and says where the count is. */
-  async add(besides: string): Promise<readonly [count: number, node: string]> {
-    const [name] = [...this.#all.keys()].filter((one) => one !== besides);
-    return (await this.at(name as string).ask('add')) as readonly [number, string];
+  others(besides: string): Program[] {
+    return [...this.#all].filter(([name]) => name !== besides).map(([, program]) => program);
   }
 
-  /** A call that is made meanwhile may reach the one that is lost, and then says so. */
-  async takenOver(from: string): Promise<void> {
-    const others = [...this.#all].filter(([name]) => name !== from).map(([, one]) => one);
-    await until(async () => (await Promise.all(others.map((one) => one.ask('runs')))).includes(true));
+  /** Calls the counter from all nodes except one, and resolves to its count and its node. */
+  async add(besides = ''): Promise<[count: number, node: string]> {
+    let reply;
+    for (const program of this.others(besides)) reply = await program.ask('add');
+    return reply as [number, string];
   }
 
-  async assertOne(running: string): Promise<void> {
-    for (const [name, one] of this.#all) {
-      assert.equal(await one.ask('runs'), name === running, name);
-      assert.equal(await one.ask('stands'), true, name);
+  /** A call that was sent to the failed instance is not repeated, so it may time out or lose its connection. */
+  async untilCallsSucceed(besides: string): Promise<void> {
+    const succeeds = (program: Program): Promise<boolean> => program.ask('probe') as Promise<boolean>;
+    await Promise.all(this.others(besides).map((program) => until(() => succeeds(program))));
+  }
+
+  async assertRunsOnlyOn(node: string): Promise<void> {
+    for (const [name, program] of this.#all) {
+      assert.equal(await program.ask('running'), name === node ? 1 : 0, name);
+      assert.equal(await program.ask('hasTree'), this.#hasStandbys, name);
     }
   }
 }
 
-async function withPrograms(
-  fn: (programs: Programs, numberOf: (name: string) => number) => Promise<void>,
-): Promise<void> {
-  const cluster = await ClusterProgram.create({ logger: false, locks }, { program });
-  const programs = new Programs(cluster);
-  try {
-    await Promise.all([1, 2, 3].map((number) => programs.start(number)));
-    await fn(programs, (name) => [1, 2, 3].find((number) => cluster.name(number) === name) as number);
-  } finally {
-    await cluster.end();
+test('after SIGTERM a standby runs the singleton', async (t) => {
+  const programs = await Programs.start(t, true);
+  let [, node] = await programs.add();
+  for (let round = 0; round < 2; round++) {
+    const before = node;
+    programs.at(before).signal('SIGTERM');
+    await programs.at(before).ended;
+    assert.equal(programs.at(before).exit, 0);
+    [, node] = await programs.add(before);
+    assert.notEqual(node, before);
+    await programs.startNode(before);
+    await programs.assertRunsOnlyOn(node);
   }
-}
+});
 
-test('a program that is told to end hands its singleton over; the next one goes on counting', () =>
-  withPrograms(async (programs, numberOf) => {
-    let [count, node] = await programs.add('');
-    for (let i = 2; i <= 3; i++) {
-      const before = node;
-      programs.at(before).signal('SIGTERM');
-      await programs.at(before).ended;
-      assert.equal(programs.at(before).exit, 0);
-      [count, node] = await programs.add(before);
-      assert.equal(count, i);
-      assert.notEqual(node, before);
-      await programs.start(numberOf(before));
-      await programs.assertOne(node);
-    }
-  }));
-
-test('of a program that stands still or is killed another takes over; there is one, and no tree ends', () =>
-  withPrograms(async (programs, numberOf) => {
-    const [, first] = await programs.add('');
-    programs.at(first).signal('SIGSTOP');
-    await programs.takenOver(first);
+for (const hasStandbys of [true, false]) {
+  test(`calls reach a new instance after a pause and a kill, ${hasStandbys ? 'with' : 'without'} standbys`, async (t) => {
+    const programs = await Programs.start(t, hasStandbys, { leaseMs: 3000 });
+    const [, first] = await programs.add();
+    await programs.at(first).freeze();
+    await programs.untilCallsSucceed(first);
     const [count, second] = await programs.add(first);
-    assert.equal(count, 1);
+    assert.equal(count, 2);
     assert.notEqual(second, first);
     programs.at(first).signal('SIGCONT');
-    await until(async () => (await programs.at(first).ask('runs')) === false);
-    await programs.assertOne(second);
+    await until(async () => (await programs.at(first).ask('running')) === 0);
+    await programs.assertRunsOnlyOn(second);
+
+    await programs.untilCallsSucceed(second);
     await programs.at(second).kill();
-    await programs.takenOver(second);
+    await programs.untilCallsSucceed(second);
     const [again, third] = await programs.add(second);
-    assert.equal(again, 1);
+    assert.equal(again, 2);
     assert.notEqual(third, second);
-    await programs.start(numberOf(second));
-    await programs.assertOne(third);
-  }));
+    await programs.startNode(second);
+    await programs.assertRunsOnlyOn(third);
+  });
+}
+
+test('a node with 5,000 singletons stops within 5 s, and another node can then start them', async (t) => {
+  const [first, second] = (await Programs.start(t, false)).others('') as [Program, Program];
+  await first.ask('addToMany', 5000);
+  await second.ask('addToMany', 5000);
+  assert.equal(await first.ask('running'), 5000);
+  const stopMs = (await first.ask('stop')) as number;
+  t.diagnostic(`The stop took ${Math.round(stopMs)} ms.`);
+  assert.ok(stopMs <= 5000, `The stop took ${stopMs} ms.`);
+  await second.ask('addToMany', 5000);
+  assert.equal(await second.ask('running'), 5000);
+});

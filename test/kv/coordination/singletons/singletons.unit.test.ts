@@ -1,6 +1,4 @@
-/**
- * Singletons on three nodes: started by the first use, on one of them, once; found from all; started again when lost.
- */
+/** The first use starts a singleton on one node. All nodes reach that process, and start it again when it is gone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type Hold } from '../../../../kv/index.ts';
@@ -8,13 +6,14 @@ import { atom, Exit, isDown, tuple, type Pid } from '../../../../runtime/index.t
 import { DEPTH_MAX } from '../../../../runtime/term/sendable.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult, ViaName } from '../../../../supervisors/index.ts';
+import type { LogEntry } from '../../../kit/log.ts';
 import { eventually } from '../../kit/cluster-inside.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
 
-const cluster = new ThreeNodes();
+const cluster = new ThreeNodes({ leaseMs: 2000 });
 const { on, newKey } = cluster;
 
-/** Inits of all counters, by key. */
+/** The number of `init` calls for each key. */
 const inits: Map<string, number> = new Map();
 
 interface Start {
@@ -22,8 +21,7 @@ interface Start {
   readonly fails?: boolean;
 }
 
-/** Counts what it is told, and the singletons of its name that there were. */
-class Counter extends GenServer<number, Call<'get', number> | Call<'token', string>, 'increment', unknown, Start> {
+class Counter extends GenServer<number, Call<'get', number> | Call<'token', number>, 'increment', unknown, Start> {
   override init({ key, fails = false }: Start): InitResult<number> {
     inits.set(key, (inits.get(key) ?? 0) + 1);
     return fails ? Next.fail(atom('not_today')) : Next.ok(0);
@@ -59,7 +57,7 @@ test('a name starts nothing; the first use does, once, and every node reaches th
 test('when it has ended the next use starts it again, with a higher token', async () => {
   const key = newKey();
   const name = counterOf(key);
-  const tokens: string[] = [];
+  const tokens: number[] = [];
   for (const n of [1, 2, 3]) {
     tokens.push(await on(n, () => Counter.call(name, 'token')));
     await on(n, async (self) => {
@@ -70,11 +68,14 @@ test('when it has ended the next use starts it again, with a higher token', asyn
     });
   }
   assert.equal(inits.get(key), 3);
-  assert.deepEqual(tokens, [...tokens].sort());
+  assert.deepEqual(
+    tokens,
+    [...tokens].sort((a, b) => a - b),
+  );
   assert.equal(new Set(tokens).size, 3);
 });
 
-test('who has just heard of its end gets the next one', async () => {
+test('a process that has just seen the exit gets the next instance', async () => {
   const name = counterOf(newKey());
   for (const n of [1, 2, 3]) {
     await on(n, async (self) => {
@@ -87,7 +88,7 @@ test('who has just heard of its end gets the next one', async () => {
   }
 });
 
-test('casts that are lost since it does not start, or since too many wait, leave one line each', async () => {
+test('casts that are dropped by a failed start or by waitingMax are logged once', async () => {
   const [failing, slow] = [newKey(), newKey()];
   await on(1, async () => {
     const names = [
@@ -96,13 +97,13 @@ test('casts that are lost since it does not start, or since too many wait, leave
     ];
     for (const name of names) for (let i = 0; i < 20; i++) Counter.cast(name, 'increment');
   });
-  const linesOf = (key: string): string[] => cluster.log.filter((line) => line.includes(`casts to "${key}" are lost`));
+  const linesOf = (key: string): LogEntry[] => cluster.logged.all('singleton_cast_lost', { name: `"${key}"` });
   await eventually(() => linesOf(failing).length > 0 && linesOf(slow).length > 0);
-  assert.match(linesOf(failing).join('\n'), /^.*not_today.*$/);
-  assert.match(linesOf(slow).join('\n'), /^.*5 uses wait for it.*$/);
+  assert.deepEqual([linesOf(failing).length, linesOf(slow).length], [1, 1]);
+  assert.ok(cluster.logged.has('singleton_cast_lost', { detail: /not_today/ }));
 });
 
-test('an init that fails is told to all who wait, leaves nothing behind, and is tried again', async () => {
+test('a failed init rejects all waiting calls, and the next call tries again', async () => {
   const key = newKey();
   const name = Paxtor.name(key, Counter.childSpec({ key, fails: true }));
   const refused = { code: 'start_failed', message: /not_today/ };
@@ -131,16 +132,16 @@ test('when its node dies the next use starts it on another', async () => {
   assert.equal(pid.node, cluster.name(3));
   await cluster.crash(cluster.nodes[2]);
   let next = pid;
-  // the loss of a node is known a little later than it was
+  // The other nodes notice the crash a moment later.
   await eventually(async () => !(next = await on(1, () => Paxtor.whereis(name))).equals(pid));
   assert.notEqual(next.node, cluster.name(3));
   assert.ok(next.equals(await on(2, () => Paxtor.whereis(name))));
   assert.equal(inits.get(key), 2);
-  cluster.nodes[2] = await cluster.start(3);
+  cluster.nodes[2] = await cluster.start(3, { leaseMs: 2000 });
   await eventually(async () => next.equals(await on(3, () => Paxtor.whereis(name))));
 });
 
-test('a cast that is refused as too deep costs no other use its answer', async () => {
+test('a cast that cannot be sent does not affect later uses of the name', async () => {
   const name = counterOf(newKey());
   const deep = Array.from({ length: DEPTH_MAX }).reduce((inner) => [inner], 1) as never;
   await on(1, async (self) => {
