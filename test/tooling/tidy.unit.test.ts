@@ -50,6 +50,16 @@ test('a folder may import what is below it, and what is there for all', () => {
   assert.deepEqual(findProblems('kv/bucket/a.ts', header + text), []);
 });
 
+test('coordination may import the Registers interface, but no backend and nothing below it', () => {
+  const rulesFor = (target: string, path = 'kv/coordination/locks/a.ts'): unknown[] =>
+    findProblems(path, `${header}import { a } from '../../${target}';\n`).map((problem) => problem.split(': ')[1]);
+  for (const target of ['backends/registers.ts', 'keys/fence.ts', 'server/cast.ts', 'errors.ts', '../runtime/index.ts'])
+    assert.deepEqual(rulesFor(target), []);
+  for (const target of ['backends/paxos.ts', 'paxos/change.ts', 'bucket/a.ts', 'membership/a.ts', 'keys/kv.ts'])
+    assert.deepEqual(rulesFor(target), ['backend']);
+  assert.deepEqual(rulesFor('backends/paxos.ts', 'kv/node/a/b.ts'), []);
+});
+
 test('a long file with a header and a link to the public registry are accepted', () => {
   assert.deepEqual(findProblems('kv/a.ts', header + 'const a = 1;\n'.repeat(2000)), []);
   assert.deepEqual(findProblems('package-lock.json', '"resolved": "https://registry.npmjs.org/a/-/a-1.tgz"\n'), []);
