@@ -97,7 +97,7 @@ export class LeaseWatcher {
 
   /** Hints reveal only leases that are still renewed, so the others are listed once. */
   async #discover(): Promise<void> {
-    for (const { signal } = this.#self; !signal.aborted; await pause(this.#env, 10 * RETRY_MS, signal)) {
+    for (const { signal } = this.#self; !signal.aborted; await pause(this.#env, RETRY_MS, signal)) {
       try {
         for await (const found of this.#registers.list(LEASE_PREFIX)) this.#observe(idOf(found.key), found);
         return;
