@@ -285,7 +285,8 @@ export class LockTable {
     const requests = [...queue.requests];
     const isWaiting = requests.some(({ state }) => state === 'waiting');
     const hasAbandoned = isWaiting && this.#hasAbandoned(queue.entries, lease);
-    if (lease !== null && (hasAbandoned || requests.some(needsWrite))) return this.#write(queue, requests, lease);
+    if (lease !== null && (hasAbandoned || requests.some(needsWrite)))
+      return this.#write(queue, batchOf(requests), lease);
     const isWatched = isWaiting || (queue.watchers?.size ?? 0) > 0;
     if (isWatched && this.#hasUnknownLeases(queue))
       return this.#leases.resolve(queue.entries.map((entry) => entry.lease));
@@ -428,6 +429,16 @@ export class LockTable {
 
 function needsWrite({ state, next }: TrackedRequest): boolean {
   return state === 'new' || state === 'leaving' || (state === 'held' && next !== null);
+}
+
+/**
+ * A steal that follows another new request waits for the next change. In the same change it would remove that request
+ * before its grant is reported, so of two steals the first would steal again and win.
+ */
+function batchOf(requests: readonly TrackedRequest[]): readonly TrackedRequest[] {
+  const added = requests.filter(({ state }) => state === 'new');
+  const steal = added.find(({ spec }, i) => i > 0 && spec.mode === 'steal');
+  return steal === undefined ? requests : requests.filter(({ id, state }) => state !== 'new' || id < steal.id);
 }
 
 function entryOf({ id, pid, spec, sinceMs, data, next }: TrackedRequest, lease: LeaseId): QueueEntry {

@@ -35,7 +35,7 @@ export interface QueueEntry {
   readonly data: unknown;
 }
 
-/** What one node wants in the queue. Applying it twice has the same effect as applying it once. */
+/** What one node wants in the queue. It can be applied again, provided that only its first new request steals. */
 export interface QueueUpdate {
   readonly lease: LeaseId | null;
   /** Entries of `lease` that are not listed here are removed. `mode` is null for a request that was queued before. */

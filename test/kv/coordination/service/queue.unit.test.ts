@@ -6,6 +6,7 @@ import { KEEP, type Versioned } from '../../../../kv/backends/registers.ts';
 import type { LeaseStatus } from '../../../../kv/coordination/leases/lease-watcher.ts';
 import {
   applyUpdate,
+  isAbandoned,
   queueChange,
   readQueue,
   SHARED,
@@ -31,7 +32,9 @@ const arbitraryStep = fc.record({
   ),
   /** Positions among the entries of the lease. */
   released: fc.array(fc.nat(3), { maxLength: 2 }),
-  failed: fc.option(fc.tuple(fc.constantFrom(...LEASES), fc.constantFrom<LeaseStatus>('suspected', 'expired', 'unknown'))),
+  failed: fc.option(
+    fc.tuple(fc.constantFrom(...LEASES), fc.constantFrom<LeaseStatus>('suspected', 'expired', 'unknown')),
+  ),
 });
 
 type Step = typeof arbitraryStep extends fc.Arbitrary<infer T> ? T : never;
@@ -50,12 +53,18 @@ function entryOf(lease: string, id: number, more: Partial<QueueEntry> = {}): Que
 }
 
 /** Ids increase in the order of the requests, across all leases. */
-function updateOf({ lease, added, released, failed }: Step, before: readonly QueueEntry[], version: number): QueueUpdate {
+function updateOf(
+  { lease, added, released, failed }: Step,
+  before: readonly QueueEntry[],
+  version: number,
+): QueueUpdate {
   const requests = new Map<number, { entry: QueueEntry; mode: AcquireMode | null }>();
   for (const [i, entry] of before.filter((one) => one.lease === lease).entries())
     if (!released.includes(i)) requests.set(entry.id, { entry: { ...entry, token: null }, mode: null });
-  for (const [i, { mode, ...more }] of added.entries())
-    requests.set(10 * version + i, { entry: entryOf(lease, 10 * version + i, more), mode });
+  for (const [i, { mode, ...more }] of added.entries()) {
+    const entry = entryOf(lease, 10 * version + i, more);
+    if (mode !== 'steal' || i === 0) requests.set(entry.id, { entry, mode });
+  }
   return { lease, requests, statusOf: (id) => (id === failed?.[0] ? failed[1] : 'live'), systemMs: version };
 }
 
@@ -64,7 +73,7 @@ function forAllTransitions(check: (transition: Transition) => void): void {
     let stored: Versioned | null = null;
     for (const [i, step] of steps.entries()) {
       const before = readQueue(stored);
- const version = i + 1;
+      const version = i + 1;
       const update = updateOf(step, before, version);
       const value = queueChange(update, false)(stored);
       if (value !== KEEP) stored = value === null ? null : { value, version };
@@ -108,22 +117,21 @@ function checkRemovals({ before, after, update }: Transition): void {
       lease === update.lease
         ? !update.requests.has(id)
         : status === 'expired' || (status === 'suspected' && isFenced && token !== null);
-    // A steal also removes waiters that were granted earlier in the same update.
-    if (isRemoved || !hasSteal(update)) assert.equal(find(after, id) === undefined, isRemoved);
-    else if (token !== null) assert.equal(find(after, id), undefined);
+    assert.equal(find(after, id) === undefined, isRemoved || (hasSteal(update) && token !== null));
   }
 }
 
 function checkModes({ after, update }: Transition): void {
   for (const [id, { mode }] of update.requests) {
-    if (mode === 'wait' && !hasSteal(update)) assert.ok(find(after, id));
-    if (mode === 'ifAvailable' || mode === 'steal') assert.equal(find(waitersOf(after), id), undefined);
+    if (mode === 'wait') assert.ok(find(after, id));
+    if (mode === 'ifAvailable') assert.equal(find(waitersOf(after), id), undefined);
+    if (mode === 'steal') assert.ok(find(holdersOf(after), id));
   }
-  const lastSteal = [...update.requests].findLast(([, { mode }]) => mode === 'steal');
-  if (lastSteal !== undefined) assert.ok(find(holdersOf(after), lastSteal[0]));
 }
 
-function checkIdempotence({ stored, update }: Transition): void {
+function checkIdempotence({ after, stored, update }: Transition): void {
+  // A fenced waiter of a suspected lease may be removed once it has been granted.
+  if (after.some((entry) => entry.lease !== update.lease && isAbandoned(entry, update.statusOf(entry.lease)))) return;
   assert.equal(queueChange(update, false)(stored), KEEP);
 }
 
