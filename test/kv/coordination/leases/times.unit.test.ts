@@ -35,7 +35,14 @@ test('leaseMs is a whole number from 250, and 5,000 by default', async () => {
   assert.equal(readLeaseMs('test'), 5000);
   assert.equal(readLeaseMs('test', 250), 250);
   for (const leaseMs of [249, 0, -1, 1000.5, NaN, Infinity, '5000', null] as number[]) {
-    const options = { name: 'n1@127.0.0.1', cookie: 'secret', dataDir: null, bootstrap: 'new', logger: false, leaseMs } as const;
+    const options = {
+      name: 'n1@127.0.0.1',
+      cookie: 'secret',
+      dataDir: null,
+      bootstrap: 'new',
+      logger: false,
+      leaseMs,
+    } as const;
     await assert.rejects(startQuorate(options), badarg({ argument: 'leaseMs' }));
   }
 });
