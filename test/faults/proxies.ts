@@ -81,6 +81,16 @@ export class ProxyNetwork implements Network {
     return this.#breakage(text, ways, () => mode);
   }
 
+  /** Applies the mode to all connections between one node and the others. */
+  around(number: number, mode: LinkMode): Breakage {
+    const others = this.#numbers.filter((other) => other !== number);
+    const ways = others.flatMap((other) => [
+      { from: number, to: other },
+      { from: other, to: number },
+    ]);
+    return this.#breakage(`${mode.kind} around ${number}`, ways, () => mode);
+  }
+
   async close(): Promise<void> {
     await Promise.all([...this.#links.values()].map((link) => link.close()));
   }

@@ -1,93 +1,126 @@
-/** Locks of real programs that are killed, stand still, and are restarted. */
+/** Mutual exclusion between real OS processes that are killed, paused, partitioned and restarted. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { LOCK_TIMES, type LockTimes } from '../../../../kv/locks/times.ts';
-import { testProgram } from '../../../kit/package.ts';
-import { until } from '../../../kit/wait.ts';
-import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
-import type { Held, LockOp } from '../../kit/lock-program.ts';
+import { test, type TestContext } from 'node:test';
+import { Random } from '../../../../kv/testing/random.ts';
+import type { LinkMode } from '../../../faults/link.ts';
+import { ProxyNetwork } from '../../../faults/proxies.ts';
+import { beforeTimer, until } from '../../../kit/wait.ts';
+import {
+  createLockCluster,
+  hold,
+  startReady,
+  startThree,
+  statesAt,
+  type LockProgram,
+  type ThreePrograms,
+} from '../../kit/lock-programs.ts';
+import { createWorkLog, turnsIn } from '../../kit/work-log.ts';
 
-type Program = NodeProgram<LockOp>;
-
-const program = testProgram('kv/kit/lock-program.js');
-/** What the clocks of two programs on one machine, and the way between them, may differ by. */
-const MARGIN_MS = 5;
-
-async function withPrograms(
-  count: number,
-  fn: (programs: Program[], cluster: ClusterProgram) => Promise<void>,
-  locks: LockTimes = LOCK_TIMES,
-): Promise<void> {
-  const cluster = await ClusterProgram.create({ logger: false, locks }, { program });
-  try {
-    const starting = Array.from({ length: count }, (_, i) => cluster.start(i + 1));
-    const programs = (await Promise.all(starting)) as unknown as Program[];
-    await Promise.all(programs.map((one) => one.ask('ready')));
-    await fn(programs, cluster);
-  } finally {
-    await cluster.end();
-  }
-}
+const LEASE_MS = 4000;
+/** No test waits for a lease of this length, and a busy machine does not make it expire. */
+const LONG_LEASE_MS = 60_000;
 
 const now = (): number => Number(process.hrtime.bigint()) / 1e6;
-const hold = async (at: Program, key: string, options = {}): Promise<Held> =>
-  (await at.ask('hold', key, options)) as Held;
+const untilLost = (at: LockProgram): Promise<void> => until(async () => (await statesAt(at))['job']?.state === 'lost');
 
-test('the lock of a program that is killed goes on when it must have stopped; a fenced one at once', async () => {
-  await withPrograms(3, async ([first, second, third]) => {
-    assert.ok(first && second && third);
-    await hold(first, 'exclusive');
-    await hold(first, 'fenced', { takeover: 'fenced' });
-    const waiting = [hold(second, 'exclusive'), hold(third, 'fenced')];
-    const killedMs = now();
-    await first.kill();
-    const [exclusive, fenced] = (await Promise.all(waiting)) as [Held, Held];
-    // it was last heard up to a beat before
-    const leastMs = LOCK_TIMES.takeoverMs * 0.99 - LOCK_TIMES.beatMs - MARGIN_MS;
-    assert.ok(exclusive.fromMs - killedMs > leastMs, `after ${exclusive.fromMs - killedMs} ms`);
-    assert.ok(fenced.fromMs < exclusive.fromMs, `fenced after ${fenced.fromMs - killedMs} ms`);
-  });
-});
-
-test('a program that stands still for too long finds its lock lost, and the next holder has a higher token', async () => {
-  await withPrograms(3, async ([first, second]) => {
-    assert.ok(first && second);
-    const before = await hold(first, 'job');
-    await hold(first, 'fenced', { takeover: 'fenced' });
-    const stoppedMs = now();
-    first.signal('SIGSTOP');
-    const [next, fenced] = await Promise.all([hold(second, 'job'), hold(second, 'fenced')]);
-    assert.ok(fenced.fromMs < next.fromMs, `fenced after ${fenced.fromMs - stoppedMs} ms`);
-    assert.ok(next.fromMs - stoppedMs > LOCK_TIMES.takeoverMs * 0.99 - LOCK_TIMES.beatMs - MARGIN_MS);
-    assert.ok(next.token > before.token);
-    first.signal('SIGCONT');
-    let states = (await first.ask('states')) as Record<string, Held>;
-    while (states['job']?.state !== 'lost') states = (await first.ask('states')) as Record<string, Held>;
-  });
-});
-
-test('the members are restarted one by one, and none of a hundred locks of other nodes changes hands', async () => {
-  // a busy machine may stall a program for longer than a second
-  const locks = { ...LOCK_TIMES, fenceMs: 20_000, takeoverMs: 25_000 };
-  const restart = async (programs: readonly Program[], cluster: ClusterProgram): Promise<void> => {
-    const client = programs[3] as Program;
-    const keys = Array.from({ length: 100 }, (_, i) => `lock ${i}`);
-    const held = await Promise.all(keys.map((key) => hold(client, key)));
-    for (const number of [1, 2, 3]) {
-      await (programs[number - 1] as Program).kill();
-      const again = (await cluster.start(number)) as unknown as Program;
-      await again.ask('ready');
-    }
-    let states: Record<string, Held> = {};
-    // on a busy machine a quorum may not have answered for a moment
-    await until(async () => {
-      states = (await client.ask('states')) as Record<string, Held>;
-      return Object.values(states).every(({ state }) => state !== 'doubtful');
-    });
-    assert.deepEqual(
-      keys.map((key) => [states[key]?.state, states[key]?.token]),
-      held.map(({ token }) => ['held', token]),
-    );
+async function startBehindProxies(t: TestContext): Promise<[ThreePrograms, ProxyNetwork]> {
+  const numbers = [1, 2, 3];
+  const cluster = await createLockCluster(t, LEASE_MS);
+  const network = await ProxyNetwork.open(numbers, new Random(1));
+  t.after(() => network.close());
+  const start = async (number: number): Promise<LockProgram> => {
+    const routes = [...network.placeOf(number).routes].map(([other, route]) => [cluster.name(other), route] as const);
+    const options = {
+      routes: Object.fromEntries(routes),
+      epmd: undefined,
+      founders: numbers.map((i) => cluster.name(i)),
+    };
+    const program = (await cluster.start(number, options)) as unknown as LockProgram;
+    network.moved(number, (await program.ask('port')) as number);
+    await program.ask('ready');
+    return program;
   };
-  await withPrograms(4, restart, locks);
+  return [await Promise.all([start(1), start(2), start(3)]), network];
+}
+
+test('a holder that is killed on the same machine is replaced without waiting for its lease', async (t) => {
+  const [first, second] = await startThree(await createLockCluster(t, LONG_LEASE_MS));
+  const workLog = createWorkLog(t);
+  const before = await hold(first, 'job', { workLog });
+  const waiting = hold(second, 'job', { workLog });
+  await second.ask('read', 'anything');
+  const killedMs = now();
+  await first.kill();
+  const after = await beforeTimer(LONG_LEASE_MS / 4, waiting);
+  t.diagnostic(`takeover after ${Math.round(after.fromMs - killedMs)} ms`);
+  assert.deepEqual(turnsIn(workLog), [before.token, after.token]);
+  assert.ok(after.token > before.token);
+});
+
+test('a paused holder keeps its lock until the lease expires, and its late write is fenced', async (t) => {
+  const [first, second, third] = await startThree(await createLockCluster(t, LEASE_MS));
+  // The first request creates the lease, so no renewal is older than this.
+  const requestedMs = now();
+  await hold(first, 'job');
+  await hold(first, 'fenced', { takeover: 'fenced' });
+  await first.ask('write', 'stock', 'before', 'job');
+  await first.freeze();
+  const late = assert.rejects(first.ask('write', 'stock', 'late', 'job'), { code: 'fenced' });
+  const [next, fenced] = await Promise.all([hold(second, 'job'), hold(second, 'fenced')]);
+  assert.ok(next.fromMs - requestedMs >= LEASE_MS, `takeover after ${next.fromMs - requestedMs} ms`);
+  assert.ok(fenced.fromMs < next.fromMs);
+  await second.ask('fence', 'stock', 'job');
+  first.signal('SIGCONT');
+  await late;
+  await untilLost(first);
+  assert.equal(await third.ask('read', 'stock'), 'before');
+});
+
+const PARTITIONS: Record<string, LinkMode> = {
+  'reset connections': { kind: 'cut' },
+  'silent connections': { kind: 'silent', towards: 'both' },
+};
+
+for (const [name, mode] of Object.entries(PARTITIONS))
+  test(`a partitioned holder stops before the next one starts: ${name}`, async (t) => {
+    const [[first, second], network] = await startBehindProxies(t);
+    const workLog = createWorkLog(t);
+    const before = await hold(first, 'job', { workLog });
+    const partition = network.around(1, mode);
+    await partition.begin();
+    const after = await hold(second, 'job', { workLog });
+    await untilLost(first);
+    await partition.end();
+    await second.kill();
+    const again = await hold(first, 'job', { workLog });
+    assert.deepEqual(turnsIn(workLog), [before.token, after.token, again.token]);
+    assert.ok(before.token < after.token && after.token < again.token);
+  });
+
+test("negative control: with takeover: 'fenced', the work log shows the overlap with a partitioned holder", async (t) => {
+  const [[first, second], network] = await startBehindProxies(t);
+  const workLog = createWorkLog(t);
+  const before = await hold(first, 'job', { workLog, takeover: 'fenced' });
+  await network.around(1, { kind: 'cut' }).begin();
+  const after = await hold(second, 'job', { workLog });
+  await untilLost(first);
+  assert.deepEqual(turnsIn(workLog).slice(0, 3), [before.token, after.token, before.token]);
+});
+
+test('a non-voting node keeps its 100 locks while the voters are killed and restarted one by one', async (t) => {
+  const cluster = await createLockCluster(t, LONG_LEASE_MS / 2);
+  const voters = await startThree(cluster);
+  const client = await startReady(cluster, 4);
+  const keys = Array.from({ length: 100 }, (_, i) => `lock ${i}`);
+  const held = await Promise.all(keys.map((key) => hold(client, key)));
+  for (const [index, voter] of voters.entries()) {
+    await voter.kill();
+    await startReady(cluster, index + 1);
+  }
+  let states = await statesAt(client);
+  await until(async () => Object.values((states = await statesAt(client))).every(({ state }) => state !== 'doubtful'));
+  assert.deepEqual(
+    keys.map((key) => [states[key]?.state, states[key]?.token]),
+    held.map(({ token }) => ['held', token]),
+  );
 });
