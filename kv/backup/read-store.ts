@@ -55,7 +55,7 @@ export async function* readBucket(bucket: string, signal: AbortSignal): AsyncGen
 
 /**
  * Resolves to null for a key that is gone or that cannot outlive this cluster. The fencing record of a key is left out:
- * tokens start over in a new cluster, so the record would reject every new holder of the lock.
+ * it protects against the holders of this cluster, which do not exist in the restored one.
  */
 async function readEntry(bucket: string, key: Key, signal: AbortSignal): Promise<BackupEntry | null> {
   const cell = await readCell(bucket, key, signal);

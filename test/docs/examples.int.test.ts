@@ -1,4 +1,4 @@
-/** The examples that end by themselves, or serve, do what their first lines say. */
+/** Runs the examples and checks that they do what their header comments say. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ import { repositoryRoot } from '../tooling/repository.ts';
 
 const start = (machine: Machine, name: string): RunningCommand => machine.start([], exampleProgram(name));
 
-test('job-once: five reports, each at another second', async (context) => {
+test('job-once: five reports run at five different seconds', async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await start(machine, 'job-once').ended;
   assert.equal(status, 0, stderr);
@@ -23,7 +23,7 @@ test('job-once: five reports, each at another second', async (context) => {
   assert.equal(new Set(reports.map(([, , at]) => at)).size, 5, stdout);
 });
 
-test('digits: each stands five times in a row, and all ten had their turns', async (context) => {
+test('digits: each digit is printed five times in a row, in three turns', async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await start(machine, 'digits').ended;
   assert.equal(status, 0, stderr);
@@ -37,7 +37,7 @@ test('counters: three nodes count together', async (context) => {
   assert.deepEqual({ status, stdout }, { status: 0, stdout: 'apples 30\nbananas 15\n' }, stderr);
 });
 
-test('one at a time: no two requests get the same ticket, on whatever node, and who goes away holds up nobody', async (context) => {
+test('one at a time: tickets are unique across nodes, and an aborted request blocks no other', async (context) => {
   const machine = await Machine.create(context);
   const example = start(machine, 'one-at-a-time');
   await example.until(/(?:tickets at \S+\n){3}/);
@@ -57,7 +57,7 @@ test('one at a time: no two requests get the same ticket, on whatever node, and 
   await example.ended;
 });
 
-/** What the example prints until it ends, by line. */
+/** Runs the example to its end and returns the lines of its output. */
 async function linesOf(context: TestContext, name: string): Promise<string[]> {
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await start(machine, name).ended;
@@ -65,7 +65,7 @@ async function linesOf(context: TestContext, name: string): Promise<string[]> {
   return stdout.trimEnd().split('\n');
 }
 
-/** The part of each line that is in brackets in the pattern; a line that does not match fails. */
+/** The first capture group of each line. Every line must match. */
 const partsOf = (lines: readonly string[], pattern: RegExp): string[] =>
   lines.map((line) => {
     assert.match(line, pattern);
@@ -75,13 +75,13 @@ const partsOf = (lines: readonly string[], pattern: RegExp): string[] =>
 test('lock: each seat is sold once, with a token above the one before', async (context) => {
   const lines = await linesOf(context, 'lock');
   assert.deepEqual(partsOf(lines, /^seat (\d) sold by example[123]@127\.0\.0\.1, token/).sort(), [...'12345']);
-  const byToken = partsOf(lines, /token ([\da-f]{42})$/)
-    .map((token, i) => ({ token, seat: lines[i]?.charAt(5) }))
-    .sort((a, b) => (a.token < b.token ? -1 : 1));
+  const byToken = partsOf(lines, /token (\d+)$/)
+    .map((token, i) => ({ token: Number(token), seat: lines[i]?.charAt(5) }))
+    .sort((a, b) => a.token - b.token);
   assert.equal(byToken.map(({ seat }) => seat).join(''), '54321');
 });
 
-test('leader: all three lead, and whoever follows is sent to one that led', async (context) => {
+test('leader: each node leads once, and observers see only real leaders', async (context) => {
   const lines = await linesOf(context, 'leader');
   const leading = lines.filter((line) => line.endsWith(' leads'));
   assert.deepEqual(
@@ -94,7 +94,7 @@ test('leader: all three lead, and whoever follows is sent to one that led', asyn
     assert.match(line, /sends its orders to example([123])@127\.0\.0\.1, http:\/\/10\.0\.0\.\1$/);
 });
 
-test('chat-room: all guests read the same in the same order', async (context) => {
+test('chat-room: all guests read the same messages in the same order', async (context) => {
   const lines = await linesOf(context, 'chat-room');
   const [anna, bert, carl] = ['anna', 'bert', 'carl'].map((name) =>
     lines.flatMap((line) => new RegExp(`^${name} reads: (.*)$`).exec(line)?.[1] ?? []),
@@ -115,7 +115,7 @@ test('rate-limiter: of three hundred requests at three nodes a hundred pass', as
   );
 });
 
-test('sessions: one that is used goes on, and one that is not ends everywhere', async (context) => {
+test('sessions: a session lasts while it is used, and then expires on every node', async (context) => {
   const [first, ...others] = await linesOf(context, 'sessions');
   assert.equal(first, 'example2@127.0.0.1: anna has been here for 4.5 seconds');
   assert.deepEqual(
@@ -124,13 +124,13 @@ test('sessions: one that is used goes on, and one that is not ends everywhere', 
   );
 });
 
-/** The addresses at which the three nodes of an example serve, once all do. */
+/** Resolves to the URLs of the three nodes once all are listening. */
 async function addressesOf(example: RunningCommand): Promise<string[]> {
   await example.until(/(?:http:\S+[^]*){3}\n/);
   return Array.from(example.output.matchAll(/http:[^\s,]+/g), ([url]) => url);
 }
 
-/** Resolves when the server has begun with the request: to its answer. */
+/** Resolves when the server has started to handle the request. */
 async function beginVisit(url: string): Promise<{ readonly answer: Promise<string> }> {
   const asked = request(url, { headers: { expect: '100-continue' } });
   const answer = once(asked, 'response').then(([response]) => text(response as IncomingMessage));
@@ -140,7 +140,7 @@ async function beginVisit(url: string): Promise<{ readonly answer: Promise<strin
   return { answer };
 }
 
-test('drain: what was asked is answered, and the count goes on at another node', async (context) => {
+test('drain: open requests are answered, and the count continues on another node', async (context) => {
   const machine = await Machine.create(context);
   const example = start(machine, 'drain');
   const [first, second] = (await addressesOf(example)) as [string, string];
@@ -180,7 +180,7 @@ test('elixir: each calls a server of the other', async (context) => {
   assert.deepEqual(await linesOf(context, 'elixir'), ['Node.js hears that an apple costs 30', 'Elixir pays 90']);
 });
 
-test('npm run example lists them all, and there is none that the list has not', () => {
+test('npm run example lists exactly the examples that exist', () => {
   const folder = join(repositoryRoot, 'examples');
   const begins = ['main.ts', 'node.test.ts'];
   const programs = readdirSync(folder).filter((name) => begins.some((file) => existsSync(join(folder, name, file))));

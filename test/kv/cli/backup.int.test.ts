@@ -98,9 +98,10 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   };
   for (const [code, expected] of Object.entries(expectations))
     assert.deepEqual(await target.run(`return ${code}`), expected, code);
-  const observed = `const seen = leader.observe('boss', { signal: AbortSignal.timeout(60000) }); const next = seen.next();
-    await leader.campaign('boss', 'new'); return (await next).value?.value;`;
-  assert.equal(await target.run(observed), 'new');
+  assert.doesNotMatch(readFileSync(file, 'utf8'), /\$lock|\$lease/);
+  const election = `const before = await leader.current('boss'); await leader.campaign('boss', 'new');
+    return [before, (await leader.current('boss')).value];`;
+  assert.deepEqual(await target.run(election), [null, 'new']);
 
   await succeed(target, 'backup', file);
   assert.ok(readFileSync(file, 'utf8').includes(`"until":${LATER},`));

@@ -1,39 +1,56 @@
-/** How long the command of `quorate lock` gets to end, when `quorate` itself has stood still. */
+/** When `quorate lock` signals its child, and how long the child has until SIGKILL. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { endWhenLost } from '../../../kv/cli/lock-command.ts';
+import { endBeforeExpiry } from '../../../kv/cli/lock-command.ts';
 import { realEnv, type Env } from '../../../runtime/env.ts';
 
-/** The hold had 100 ms left; then the two clocks go on by so much, there is a look, and the loss is told. */
-function graceAfter(steadyMs: number, systemMs: number, isHeld = false): number {
-  let [isLater, graceMs, look] = [false, Infinity, (): void => undefined];
-  const env: Env = {
-    ...realEnv,
-    now: () => (isLater ? steadyMs : 0),
-    systemTime: () => (isLater ? systemMs : 0),
-    setTimer: (_ms, fn) => {
-      look = fn;
-      return { cancel: () => undefined };
-    },
-  };
-  const lost = new AbortController();
-  const program = { end: (ms: number) => Promise.resolve(void (graceMs = Math.min(graceMs, ms))) };
-  const hold = { signal: lost.signal, remainingMs: () => (isLater && !isHeld ? 0 : 100) };
-  endWhenLost(program, hold, { beatMs: 100, fenceMs: 600, stopMs: 380, takeoverMs: 1000 }, env);
-  isLater = true;
-  look();
-  if (!isHeld) lost.abort();
-  return graceMs;
+interface Moment {
+  /** The time that has passed on the monotonic clock and, unless it is given too, on the system clock. */
+  readonly afterMs: number;
+  readonly systemMs?: number;
+  /** What the hold reports at the next poll. Without it, the hold is lost before that poll. */
+  readonly remainingMs?: number;
 }
 
-test('a standstill beyond the end of the hold is taken from the time of the command', () => {
-  assert.equal(graceAfter(400, 400), graceAfter(100, 100) - 300);
+/** The lease is 5 s, and the hold has 4 s left at the start. Returns null if the child was not signalled. */
+function graceAt({ afterMs, systemMs = afterMs, remainingMs }: Moment): number | null {
+  let [isLater, poll] = [false, (): void => undefined];
+  const graces: number[] = [];
+  const env: Env = {
+    ...realEnv,
+    now: () => (isLater ? afterMs : 0),
+    systemTime: () => (isLater ? systemMs : 0),
+    setTimer: (_ms, fn) => ((poll = fn), { cancel: () => undefined }),
+  };
+  const lost = new AbortController();
+  const program = { end: (ms: number) => Promise.resolve(void graces.push(ms)) };
+  const hold = { signal: lost.signal, remainingMs: () => (isLater ? (remainingMs ?? 0) : 4000) };
+  const stopWatching = endBeforeExpiry(program, hold, 5000, env);
+  isLater = true;
+  if (remainingMs === undefined) lost.abort();
+  poll();
+  assert.equal(Number(stopWatching()), graces.length);
+  return graces[0] ?? null;
+}
+
+test('the child keeps running through a stall of half the lease, just before a renewal was due', () => {
+  assert.equal(graceAt({ afterMs: 3100, remainingMs: 900 }), null);
 });
 
-test('after a sleep of the machine it has none', () => {
-  assert.equal(graceAfter(50, 5000), 0);
+test('the child keeps running after a pause during which the lease was renewed', () => {
+  assert.equal(graceAt({ afterMs: 10_000, remainingMs: 4000 }), null);
 });
 
-test('it goes on if the hold has lasted', () => {
-  assert.equal(graceAfter(550, 550, true), Infinity);
+test('the grace period ends at the deadline of the hold', () => {
+  assert.equal(graceAt({ afterMs: 3210, remainingMs: 790 }), 790);
+  assert.equal(graceAt({ afterMs: 3700 }), 300);
+  assert.equal(graceAt({ afterMs: 9000, remainingMs: 0 }), 0);
+});
+
+test('a child whose lock is taken away gets the full grace period', () => {
+  assert.equal(graceAt({ afterMs: 10 }), 800);
+});
+
+test('there is no grace period after the machine was suspended beyond the deadline', () => {
+  assert.equal(graceAt({ afterMs: 10, systemMs: 60_000 }), 0);
 });

@@ -1,21 +1,21 @@
-/** `quorate lock`: a program runs while its lock is held, and never longer. */
+/** `quorate lock` runs a command only while it holds the lock. Also covers `quorate locks` and `quorate singletons`. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { test } from 'node:test';
 import type { ClusterStatus } from '../../../kv/index.ts';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
-import { TAKEOVER_MS } from '../../../kv/cli/guest.ts';
+import { LEASE_MS_DEFAULT } from '../../../kv/coordination/leases/times.ts';
 import { COMMAND } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
 import { isAlive, WHOLE_FILE, type Owner } from '../../kit/programs.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
-/** For what is not about losing the lock, which a busy machine may bring about. */
-const PATIENT = ['--takeover', '20000'] as const;
+/** A lease that does not expire on a busy machine. */
+const PATIENT = ['--lease', '20000'] as const;
 const BUSY = EXIT_CODES.notFree.code;
 
-/** A machine with a cluster of one. */
+/** Starts a cluster of one node. */
 async function startMachine(context: Owner): Promise<{ machine: Machine; node: RunningCommand }> {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--no-repl', '--cluster-size', '1']);
@@ -23,7 +23,7 @@ async function startMachine(context: Owner): Promise<{ machine: Machine; node: R
   return { machine, node };
 }
 
-/** For tests after which it is as before. */
+/** For tests that leave the cluster as they found it. */
 const { machine: shared } = await startMachine(WHOLE_FILE);
 
 const lockShell = (machine: Machine, code: string, ...options: string[]): RunningCommand =>
@@ -35,12 +35,12 @@ const lockShell = (machine: Machine, code: string, ...options: string[]): Runnin
  */
 const untilGuarded = (): Promise<unknown> => shared.run(['locks']);
 
-test('the command has the streams and the token, and its exit code is ours', async () => {
+test('the command gets the standard streams and the token, and its exit code is passed on', async () => {
   const run = (args: readonly string[], input = ''): ReturnType<Machine['run']> =>
     shared.run(['lock', 'job', ...PATIENT, '--', ...args], input);
   const echo = await run(['sh', '-c', 'cat; echo "$QUORATE_LOCK_TOKEN"; echo bad >&2; exit 7'], 'in\n');
   assert.equal(echo.status, 7);
-  assert.match(echo.stdout, /^in\n[\da-f]{42}\n$/);
+  assert.match(echo.stdout, /^in\n\d+\n$/);
   assert.equal(echo.stderr, 'bad\n');
   assert.equal((await run(['sh', '-c', 'kill -KILL $$'])).status, 128 + 9);
   assert.equal((await run(['there-is-no-such-program'])).status, 127);
@@ -48,7 +48,15 @@ test('the command has the streams and the token, and its exit code is ours', asy
   assert.equal((await run([`${process.execPath}/x`])).status, 126);
 });
 
-test('a lock that is not free: at once, in time, together, and who holds it', async () => {
+test('a short command releases its lease when it exits', async (context) => {
+  const { machine, node } = await startMachine(context);
+  assert.equal((await lockShell(machine, 'true', '--lease', '2000').ended).status, 0);
+  // A lease that was left behind would expire, with a warning, before this command ends.
+  assert.equal((await lockShell(machine, 'sleep 2.5', ...PATIENT).ended).status, 0);
+  assert.doesNotMatch(node.output, /lease_expired/);
+});
+
+test('--if-available, --wait and --permits on a held lock, and the listing of its holder', async () => {
   const first = lockShell(shared, 'echo has it; read -r line', '--permits', '2', ...PATIENT);
   await first.until(/has it/);
   const run = async (...options: string[]): Promise<number | null> =>
@@ -59,17 +67,14 @@ test('a lock that is not free: at once, in time, together, and who holds it', as
   assert.equal(await run('--permits', '2'), 0);
   const listed = JSON.parse((await shared.run(['locks', '--json'])).stdout) as Record<string, unknown[]>[];
   assert.deepEqual([listed[0]?.['name'], listed[0]?.['holders']?.length], ['job', 1]);
-  assert.match(
-    (await shared.run(['locks'])).stdout,
-    /^job\n {2}held by quorate-\S+ since \S+, one of 2, token [\da-f]{42}\n/,
-  );
+  assert.match((await shared.run(['locks'])).stdout, /^job\n {2}held by quorate-\S+ since \S+, one of 2, token \d+\n/);
   first.child.stdin?.end('go on\n');
   assert.equal((await first.ended).status, 0);
   assert.equal(await run('--if-available'), 0);
   assert.equal(await run('--wait', '0'), 0);
 });
 
-test('signals are passed on, and the lock is free when all of the command has ended', async () => {
+test('signals are forwarded, and the lock is released when the whole process group has exited', async () => {
   const code = `trap 'echo stops; sleep 0.3; echo stopped; exit 3' TERM; sleep 1000 & echo "child $!"; wait`;
   const first = lockShell(shared, code, ...PATIENT);
   const [, child] = await first.until(/child (\d+)/);
@@ -79,7 +84,7 @@ test('signals are passed on, and the lock is free when all of the command has en
   assert.match(first.output, /stops\nstopped\n$/);
   assert.equal((await first.ended).status, 3);
   assert.equal(isAlive(child), false);
-  // a shell that is about to start something may overhear it
+  // This part uses no shell, because a shell may miss SIGINT while it starts a child.
   const third = shared.start(['lock', 'job', ...PATIENT, '--', 'cat']);
   await third.type('third', /third/);
   const waiting = lockShell(shared, 'true', ...PATIENT);
@@ -88,13 +93,16 @@ test('signals are passed on, and the lock is free when all of the command has en
   assert.equal((await waiting.ended).status, 0);
 });
 
-test('when quorate is killed its command is, too, and the next one gets the lock', async () => {
+test('killing quorate kills its command, and the next command gets the lock when the lease expires', async () => {
   const first = lockShell(shared, 'sleep 1000 & echo "$$ $!"; wait');
   const [, ...pids] = await first.until(/(\d+) (\d+)/);
   const second = lockShell(shared, 'echo second');
   await untilGuarded();
+  const killedMs = performance.now();
   first.child.kill('SIGKILL');
   await second.until(/second/);
+  // The exit of quorate does not prove that its command is gone, so it must not expire the lease.
+  assert.ok(performance.now() - killedMs > LEASE_MS_DEFAULT / 4);
   assert.deepEqual(
     pids.map((pid) => isAlive(pid)),
     [false, false],
@@ -103,7 +111,7 @@ test('when quorate is killed its command is, too, and the next one gets the lock
 
 for (const signal of ['SIGTERM', 'SIGKILL'] as const)
   test(
-    `what runs under timeout has a group of its own, and ends too: ${signal}`,
+    `a child in the separate process group of timeout is stopped too: ${signal}`,
     { skip: process.platform !== 'linux' && 'only Linux lists a session' },
     async () => {
       const first = lockShell(shared, `timeout 30 sh -c 'echo "child $$"; exec sleep 30'; true`);
@@ -115,7 +123,7 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const)
     },
   );
 
-test('the port of one member is not taken for that of the others on its host', async (context) => {
+test('the port of one member is not used for the other members on its host', async (context) => {
   const machine = await Machine.create(context);
   const port = ['--port', String(await freePort())];
   machine.start(['node', '2', '--no-repl']);
@@ -133,38 +141,38 @@ test('the port of one member is not taken for that of the others on its host', a
   assert.equal(status, 0, stderr);
 });
 
-test('a lock that is taken away: the command is asked to stop, then killed, and only then the next one begins', async () => {
+test('--release stops the command with SIGTERM and then SIGKILL before the next command starts', async () => {
   const first = lockShell(shared, `trap 'echo asked' TERM; echo "child $$"; while :; do sleep 0.01; done`);
   const [, child] = await first.until(/child (\d+)/);
   const second = lockShell(shared, `kill -0 ${child} || echo alone`);
   const release = ['locks', '--release', 'job'];
   const once = await shared.run(release);
   assert.equal(once.status, EXIT_CODES.refused.code);
-  assert.match(once.stderr, /has job, and what it does may be cut short: add --force/);
+  assert.match(once.stderr, /--force/);
   const twice = await shared.run([...release, '--force']);
   assert.equal(twice.status, 0, twice.stderr);
   await second.until(/alone/);
   const { status, stdout, stderr } = await first.ended;
   assert.equal(status, 128 + 9);
   assert.match(stdout, /asked/);
-  assert.match(stderr, /was lost: it was taken away/);
-  assert.match((await shared.run([...release, '--force'])).stderr, /nobody has job/);
+  assert.match(stderr, /the lock job could not be kept/);
+  await second.ended;
+  assert.equal((await shared.run([...release, '--force'])).status, EXIT_CODES.refused.code);
 });
 
-test('singletons are listed apart from locks, and released as these are', async (context) => {
+test('singletons are listed separately from locks, and can be released', async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   await node.type(`const visits = Paxtor.name('visits', (self) => Agent.startLink(() => 7, { self }));`, /^/);
-  // an address has a 7, too
+  // The pattern is anchored because an address also contains a 7.
   await node.type('await Agent.get(visits, (count) => count)', /^7$/m);
   const locks = await machine.run(['locks', '--json']);
   assert.equal(locks.stdout, '[]\n', locks.stderr);
   assert.match(
     (await machine.run(['singletons'])).stdout,
-    /^visits\n {2}held by n1@127\.0\.0\.1 since \S+, token [\da-f]{42}\n$/,
+    /^visits\n {2}held by n1@127\.0\.0\.1 since \S+, token \d+\n$/,
   );
   assert.equal((await machine.run(['singletons', '--release', 'visits', '--force'])).status, 0);
-  await node.until(/the singleton "visits" was taken away/);
   await node.type('String(await Paxtor.lookup(visits))', /undefined/);
   assert.equal((await machine.run(['singletons'])).stdout, '');
 });
@@ -180,22 +188,22 @@ test('a string is not listed or released as the key that it looks like', async (
   assert.deepEqual(await names(), ['42']);
 });
 
-test('without a quorum the command is ended by the clock of its own machine', async (context) => {
+test('without a quorum the command gets SIGTERM and then SIGKILL', async (context) => {
   const { machine, node } = await startMachine(context);
-  const first = lockShell(machine, `trap '' TERM; echo begins; while :; do sleep 0.01; done`);
+  const first = lockShell(machine, `trap 'echo asked' TERM; echo begins; while :; do sleep 0.01; done`);
   await first.until(/begins/);
   node.child.kill('SIGSTOP');
-  await first.until(/no quorum has heard this node for too long/);
+  await first.until(/asked[^]*could not be kept/);
   node.child.kill('SIGCONT');
   assert.equal((await first.ended).status, 128 + 9);
 });
 
-test('a command bears as long a silence as others are told to wait', { skip: unlessSoak }, async (context) => {
+test('a longer --lease lets the command survive a longer stall', { skip: unlessSoak }, async (context) => {
   const { machine, node } = await startMachine(context);
-  const first = machine.start(['lock', 'job', '--takeover', '20000', '--', 'cat']);
+  const first = machine.start(['lock', 'job', '--lease', '20000', '--', 'cat']);
   await first.type('begins', /begins/);
   node.child.kill('SIGSTOP');
-  await delay(2 * TAKEOVER_MS);
+  await delay(1.5 * LEASE_MS_DEFAULT);
   node.child.kill('SIGCONT');
   assert.equal((await machine.run(['lock', 'job', '--if-available', '--', 'true'])).status, BUSY);
   first.child.stdin?.end('goes on\n');
@@ -218,10 +226,10 @@ test('a lock command never becomes a voter, even if a vote is vacant', { skip: u
   assert.doesNotMatch(nodes.map((node) => node.output).join(), /quorate-/);
 });
 
-test('--wait is also the time for a quorum', { skip: unlessSoak }, async (context) => {
+test('--wait is also the timeout for a quorum', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const start = (number: string): RunningCommand => machine.start(['node', number, '--no-repl']);
-  // the first serves as EPMD, which has to go on
+  // The first node serves as EPMD, so it must not be the one that is paused.
   const first = start('1');
   await first.until(/node_started/);
   const nodes = [first, start('2')];
@@ -236,7 +244,7 @@ test('--wait is also the time for a quorum', { skip: unlessSoak }, async (contex
   assert.equal(status, 0, stderr);
 });
 
-test('and for a cluster that is not bootstrapped yet', { skip: unlessSoak }, async (context) => {
+test('--wait is also the timeout for the cluster to bootstrap', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl']).until(/node_started/);
   const patient = lockShell(machine, 'true', ...PATIENT, '--wait', '60000');
@@ -246,7 +254,7 @@ test('and for a cluster that is not bootstrapped yet', { skip: unlessSoak }, asy
   assert.equal(status, 0, stderr);
 });
 
-test('a command that has filled the pipe of its errors is killed in time all the same', async (context) => {
+test('a command that has filled the pipe of its stderr is still killed in time', async (context) => {
   const { machine } = await startMachine(context);
   const code = `trap "" TERM; yes >&2 & echo "child $$"; wait`;
   const lock = `'${process.execPath}' '${COMMAND}' lock job -- sh -c '${code}'`;
@@ -255,15 +263,15 @@ test('a command that has filled the pipe of its errors is killed in time all the
   assert.equal(isAlive(child), false);
 });
 
-test('a lock that is taken away is kept for as long as its holder may work without hearing of it', async () => {
-  await lockShell(shared, 'echo has it; sleep 1000', '--takeover', '4000').until(/has it/);
+test('a lock that is taken away is kept for the lease duration of its holder', async () => {
+  await lockShell(shared, 'echo has it; sleep 1000', '--lease', '4000').until(/has it/);
   const sinceMs = performance.now();
   assert.match((await shared.run(['locks', '--release', 'job', '--force'])).stderr, /keeping job for 4 s/);
   assert.ok(performance.now() - sinceMs > 4000);
 });
 
-test('that time holds when the command that takes it away is killed', async () => {
-  await lockShell(shared, 'echo has it; sleep 1000', '--takeover', '10000').until(/has it/);
+test('a lock that is taken away stays blocked if the releasing command is killed', async () => {
+  await lockShell(shared, 'echo has it; sleep 1000', '--lease', '10000').until(/has it/);
   const sinceMs = performance.now();
   const release = shared.start(['locks', '--release', 'job', '--force']);
   await release.until(/keeping job/);
@@ -272,9 +280,9 @@ test('that time holds when the command that takes it away is killed', async () =
   assert.ok(performance.now() - sinceMs > 10_000);
 });
 
-test('and when it is robbed itself it says so', async (context) => {
+test('--release reports when the lock is taken away from it in turn', async (context) => {
   const { machine } = await startMachine(context);
-  await lockShell(machine, 'echo has it; sleep 1000', '--takeover', '30000').until(/has it/);
+  await lockShell(machine, 'echo has it; sleep 1000', '--lease', '30000').until(/has it/);
   const release = (): RunningCommand => machine.start(['locks', '--release', 'job', '--force']);
   const first = release();
   await first.until(/keeping job/);
@@ -282,12 +290,12 @@ test('and when it is robbed itself it says so', async (context) => {
   await first.until(/job could not be kept/);
 });
 
-test("a variable that names an empty folder does not lead to the user's cluster", async () => {
+test("an empty QUORATE_DATA_DIR directory does not fall back to the user's cluster", async () => {
   const line = `QUORATE_DATA_DIR='${shared.folder}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
   assert.equal((await shared.startShell(line).ended).status, EXIT_CODES.unreachable.code);
 });
 
-test('--port is of the node that answers there, and not of all in the folder', async (context) => {
+test('--port applies only to the node that listens there', async (context) => {
   const machine = await Machine.create(context);
   const port = ['--port', String(await freePort())];
   machine.start(['node', '1', '--no-repl', ...port]);

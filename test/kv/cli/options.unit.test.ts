@@ -49,21 +49,18 @@ test('lock takes a name, its options, and a command with options of its own', ()
     run: ['ls', '--help', '--', '-l'],
     permits: undefined,
     waitMs: undefined,
-    takeoverMs: 1000,
+    leaseMs: 5000,
     busyCode: 75,
   });
-  assert.deepEqual(
-    parseCommand('lock --permits 3 job --wait 0 --conflict-exit-code 1 --takeover 9000 -- ls'.split(' ')),
-    {
-      ...command,
-      run: ['ls'],
-      permits: 3,
-      ifAvailable: true,
-      waitMs: 0,
-      takeoverMs: 9000,
-      busyCode: 1,
-    },
-  );
+  assert.deepEqual(parseCommand('lock --permits 3 job --wait 0 --conflict-exit-code 1 --lease 9000 -- ls'.split(' ')), {
+    ...command,
+    run: ['ls'],
+    permits: 3,
+    ifAvailable: true,
+    waitMs: 0,
+    leaseMs: 9000,
+    busyCode: 1,
+  });
 });
 
 const wrong: readonly (readonly [args: string, words: RegExp])[] = [

@@ -1,4 +1,4 @@
-/** The observer's server on a real cluster: what it tells, to whom, and what it can do. */
+/** The dashboard server on a real cluster: its data, its access control and its actions. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -46,7 +46,7 @@ async function withPage(
 const post = (url: string, action: object): Promise<Response> =>
   fetch(`${url}do`, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(action) });
 
-test('the whole cluster is told; a node that is lost is shown as that, and the page goes on', () =>
+test('it reports all nodes, and marks a node that is gone', () =>
   withPage(async ([, , third], ask) => {
     const before = await ask<ClusterAnswer>('cluster?from=n2@127.0.0.1');
     assert.deepEqual(
@@ -79,7 +79,7 @@ test('long keys are listed in a few bytes each', () =>
     assert.match((await ask<KeyAnswer>(`key?id=${shown[0]?.id}`)).problem ?? '', /more than 4096 bytes/);
   }));
 
-test('keys with their life and who holds them; locks, leaders and schedules', () =>
+test('it lists keys with their lifetimes and replicas, locks, elections and schedules', () =>
   withPage(async ([first], ask) => {
     const { node } = first as Quorate;
     await node.run(() => PaxosKV.put(['basket', 7], { apples: 2 }, { node: 'n1@127.0.0.1' }));
@@ -111,7 +111,7 @@ test('keys with their life and who holds them; locks, leaders and schedules', ()
       [locks.shown[0]?.name, locks.shown[0]?.holders[0]?.node, locks.shown[0]?.waiting],
       ['invoices', 'n1@127.0.0.1', 1],
     );
-    assert.match(locks.shown[0]?.holders[0]?.token ?? '', /^[\da-f]{42}$/);
+    assert.ok(Number.isSafeInteger(locks.shown[0]?.holders[0]?.token));
     assert.deepEqual(
       [locks.total, leaders.shown[0]?.name, leaders.shown[0]?.says],
       [1, 'dispatcher', '{ url: "http://a" }'],
@@ -128,7 +128,7 @@ class Mailer extends GenServer<string, never, string> {
   }
 }
 
-test('trees, a crash in them, processes by what they hold, and one of them', () =>
+test('it shows supervision trees, crashes, processes by memory and the state of a process', () =>
   withPage(async ([, second], ask) => {
     const { node } = second as Quorate;
     const children = [{ ...Mailer.childSpec(), id: 'mailer' }];
@@ -196,7 +196,7 @@ test('with actions it stops processes, releases locks, runs schedules; without i
   );
 });
 
-/** The status of a request that a browser would make in that name. */
+/** The status of a request with that Host header. */
 const statusAs = (url: string, host: string): Promise<number | undefined> =>
   new Promise((resolve, reject) => {
     request(url, { headers: { host } }, (response) => (response.resume(), resolve(response.statusCode)))
@@ -204,7 +204,7 @@ const statusAs = (url: string, host: string): Promise<number | undefined> =>
       .end();
   });
 
-test('the page comes with its policy, and strangers get nothing', () =>
+test('the page has a content security policy, and requests without the token are refused', () =>
   withPage(async (_nodes, _ask, url) => {
     const page = await fetch(url);
     assert.match(await page.text(), /<script type="module" src="page\.js">/);
@@ -221,7 +221,7 @@ test('the page comes with its policy, and strangers get nothing', () =>
     assert.equal((await fetch(`${url}data/nothing`)).status, 404);
   }));
 
-test('it ends with its signal, with stop, and with the node; a port that is taken is named', () =>
+test('it stops with its signal, with stop() and with the node, and reports a port in use', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, { clusterSize: 1 });
     const ending = new AbortController();
@@ -250,7 +250,7 @@ test('it ends with its signal, with stop, and with the node; a port that is take
     assert.ok(await isOver(last.url));
   }));
 
-test('other nodes may ask how a node is, and nothing else', () =>
+test('other nodes can only query the reporter', () =>
   withInside(async (cluster) => {
     await cluster.start(1, { clusterSize: 1 });
     const stranger = await cluster.stranger('s@127.0.0.1');
@@ -263,7 +263,7 @@ test('other nodes may ask how a node is, and nothing else', () =>
     await stranger.stop();
   }));
 
-test('strangers who say nothing keep nobody from the page, and what is not there is no error of the server', () =>
+test('idle connections do not block the page, and unknown paths are client errors', () =>
   withPage(async (_nodes, _ask, url) => {
     const strangers = Array.from({ length: 120 }, () => connect(Number(new URL(url).port), '127.0.0.1'));
     try {
@@ -298,7 +298,7 @@ test('it moves a singleton to another node', () =>
     { actions: true },
   ));
 
-test('nothing is looked at but for a browser that asks', (t) => {
+test('data is collected only when a browser requests it', (t) => {
   const { mock } = t.mock.method(Collector.prototype, 'look');
   return withPage(async ([first], ask) => {
     const ticks: unknown[] = [];
@@ -310,7 +310,7 @@ test('nothing is looked at but for a browser that asks', (t) => {
   });
 });
 
-test("other people's texts are neither long nor turned round, and what is cut off of them is not kept", () =>
+test('untrusted strings are truncated and escaped, and the truncated part is not retained', () =>
   withPage(async ([first], ask) => {
     assert.ok(first);
     const diary = new Diary(first.node, Date.now);
@@ -336,7 +336,7 @@ test('a page whose signal is aborted while it opens does not stay open', () =>
     await assert.rejects(async () => opening, { code: 'aborted' });
   }));
 
-test('to weigh a state runs none of its code', () => {
+test('measuring a state runs none of its code', () => {
   const own = { keys: assert.fail, [Symbol.iterator]: assert.fail };
   for (const state of [[1], new Set([1]), new Map([[1, 1]])])
     assert.equal(sizeOf(state), sizeOf(Object.assign(state, own)));
