@@ -17,6 +17,8 @@ export interface Acquisition extends Partial<Pick<LockRequest, 'permits' | 'mode
   /** The process that holds the lock and releases it by exiting. Without it, a function holds the lock. */
   readonly owner?: Self;
   readonly onLost: Grant['onLost'];
+  /** The node shuts down. This is much cheaper than the signal of the hold, which needs an error as its reason. */
+  readonly onStopping?: () => void;
 }
 
 export interface WaitLimits {
@@ -68,6 +70,7 @@ function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits
       else if (error.code !== 'stopped' || !isLeftWaiting(at, acquisition)) reject(error);
     };
     const onEvent = (event: ClientEvent): void => {
+      if (event.kind === 'stopping') acquisition.onStopping?.();
       if (hold !== null) return hold.onEvent(event);
       if (event.kind === 'granted') {
         stopWaiting();

@@ -129,8 +129,18 @@ class Runner {
       this.#tree.endNow(lockLostReason(name));
       innerOf(self).end(lockLostReason(name));
     };
+    const onStopping = (): void => this.#at.send(self.pid, self.pid, MOVED);
     const mode = this.#role === 'onDemand' ? 'ifAvailable' : 'wait';
-    const acquisition = { operation: 'Paxtor.name', kind: 'singleton', name, owner: self, mode, data, onLost } as const;
+    const acquisition = {
+      operation: 'Paxtor.name',
+      kind: 'singleton',
+      name,
+      owner: self,
+      mode,
+      data,
+      onLost,
+      onStopping,
+    } as const;
     const limits =
       this.#role === 'standby' ? {} : { timeoutMs: ON_DEMAND_MS + (mode === 'wait' ? this.#shutdownMs : 0) };
     for (;;) {
@@ -147,10 +157,6 @@ class Runner {
     const { idleMs, classId } = this.#job;
     this.#tree.onStarted(pid);
     if (idleMs !== null && this.#isServer(pid)) askToRetire(self, pid, idleMs);
-    // The signal aborts while the lock is still held only when the node shuts down.
-    const leave = (): void => void (hold.state !== 'released' && innerOf(self).alive && self.send(self.pid, MOVED));
-    if (hold.signal.aborted) leave();
-    else onAbort(hold.signal, leave);
     for (const [isChildExit, isAnyExit] = [isExit(pid), isExit()]; ;) {
       const message = await self.receive();
       if (isWhere(message)) replyTo(self, message[1], tuple(OK, pid, hold.token, classId));

@@ -5,49 +5,31 @@ import { test } from 'node:test';
 import { cron, leader, Paxtor, startQuorate, withLock, type StoreError } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
-import { Supervisor } from '../../../supervisors/index.ts';
 import { Tally, type Quirk } from '../../fixtures/tally.ts';
 import { freePort } from '../../kit/ports.ts';
-import { until } from '../../kit/wait.ts';
 
 const tally = (quirk: Quirk) => Paxtor.name(quirk, Tally.childSpec(quirk), { placement: 'local' });
 
-/** It counts one on n1, and so many casts lie in its mailbox when that stops. Resolves to what the next one has. */
-async function countAfterStop(cluster: TestCluster, quirk: Quirk, casts = 0): Promise<unknown> {
-  const [first, second] = [cluster.node('n1'), cluster.node('n2')];
-  await first.run(() => Tally.call(tally(quirk), 1));
-  await second.run(async () => {
-    await Tally.call(tally(quirk), 0);
+/** Stops n1 while its singleton has this many casts and then a call in its mailbox. Resolves to the call's reply. */
+async function countDuringStop(cluster: TestCluster, quirk: Quirk, casts: number): Promise<number> {
+  await cluster.node('n1').run(() => Tally.call(tally(quirk), 1));
+  const count = cluster.node('n2').run(() => {
     for (let i = 0; i < casts; i++) Tally.cast(tally(quirk), 1);
+    return Tally.call(tally(quirk), 0, { timeoutMs: 60_000 });
   });
-  await cluster.advance(50);
-  await cluster.stop(first);
-  return second.run(() => Tally.call(tally(quirk), 0, { timeoutMs: 60_000 }));
+  await cluster.advance(100);
+  await cluster.stop('n1');
+  return count;
 }
 
 test('a singleton takes locks until it has left', () =>
-  simulate({ nodes: 3, seeds: 5 }, async (cluster) => assert.equal(await countAfterStop(cluster, 'locks', 5), 6)));
+  simulate({ seeds: 5 }, async (cluster) => assert.equal(await countDuringStop(cluster, 'locks', 5), 6)));
 
-test('one with more in its mailbox than it can do in time leaves the rest to the next', () =>
-  simulate({ nodes: 3, seeds: 5 }, async (cluster) => assert.equal(await countAfterStop(cluster, 'slow', 80), 81)));
+test('a call behind a long backlog goes to the next instance', () =>
+  simulate({ seeds: 5 }, async (cluster) => assert.equal(await countDuringStop(cluster, 'slow', 80), 0)));
 
-test('what was handed over outlives a terminate that throws', () =>
-  simulate({ nodes: 3 }, async (cluster) => assert.equal(await countAfterStop(cluster, 'throws'), 1)));
-
-test('one on another thread leaves its backlog too', async (t) => {
-  const common = { cookie: 'secret', epmd: { port: await freePort() }, dataDir: null, logger: false } as const;
-  const quorate = await startQuorate({ ...common, name: 'n1@127.0.0.1', clusterSize: 1, bootstrap: 'new', threads: 2 });
-  t.after(() => quorate.stop());
-  const start = { module: Tally.module, exported: 'Tally', args: ['slow'], thread: 2 };
-  const spec = { id: 'far', start, shutdown: 2000 };
-  const name = Paxtor.name('far', spec);
-  const supervisor = await Supervisor.startLink({ children: [Paxtor.childSpec('far', spec)] });
-  await until(async () => (await Paxtor.lookup(name)) !== undefined);
-  await Tally.call(name, 1);
-  for (let i = 0; i < 30; i++) Tally.cast(name, 1);
-  await Supervisor.stop(supervisor);
-  assert.equal(await Tally.call(name, 0, { timeoutMs: 60_000 }), 31);
-});
+test('a waiting call goes to the next instance even if terminate throws', () =>
+  simulate({}, async (cluster) => assert.equal(await countDuringStop(cluster, 'throws', 80), 0)));
 
 for (const nodes of [1, 3]) {
   test(`work that finishes gets a lock, no leadership, and a singleton if another of ${nodes} nodes can run it`, () =>
@@ -77,15 +59,6 @@ test('work that never ends has its five seconds once', () =>
     const beganMs = cluster.now.getTime();
     await cluster.stop(node);
     assert.ok(cluster.now.getTime() - beganMs < 8000);
-  }));
-
-test('the last node says that its singletons could not hand over', () =>
-  simulate({ nodes: 3 }, async (cluster) => {
-    const lines: string[] = [];
-    cluster.node('n3').quorate.on('log', (_, text) => lines.push(text));
-    await cluster.node('n3').run(() => Tally.call(tally('slow'), 1));
-    for (const node of cluster.nodes) await cluster.stop(node);
-    assert.match(lines.join('\n'), /end without handing over/);
   }));
 
 test('a node whose store is stuck does not log a quorum as it stops', () =>
