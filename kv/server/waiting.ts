@@ -10,6 +10,8 @@ export async function within<T>(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<T | null> {
+  // The work has already started, and may fail after the caller has left.
+  work.catch(() => undefined);
   if (signal?.aborted === true) throw aborted('not-applied');
   const limit = new AbortController();
   const unlisten = onAbort(signal, () => limit.abort());
