@@ -1,5 +1,6 @@
 /** Leader election. The leader is the holder of a lock, and its entry in the lock's queue carries its value. */
 import { abortWith, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
+import type { RegisterKey } from '../backends/registers.ts';
 import { accepted, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../server/scheduler.ts';
 import { within } from '../server/waiting.ts';
@@ -120,8 +121,10 @@ function observe<T = unknown>(
   name: unknown,
   options: Pick<WaitForLock, 'signal'> = {},
 ): AsyncIterableIterator<LeaderInfo<T> | null, undefined> {
+  assertWait('leader.observe', options, ['signal']);
+  const key = lockKey('leader.observe', 'leader', name);
   const ended = new AbortController();
-  const events = observeHolders<T>(name, options, [ended.signal, currentSelf()?.signal]);
+  const events = observeHolders<T>(key, [options.signal, ended.signal, currentSelf()?.signal]);
   return {
     [Symbol.asyncIterator]() {
       return this;
@@ -133,12 +136,9 @@ function observe<T = unknown>(
 }
 
 async function* observeHolders<T>(
-  name: unknown,
-  options: Pick<WaitForLock, 'signal'>,
+  key: RegisterKey,
   ends: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<LeaderInfo<T> | null, undefined> {
-  assertWait('leader.observe', options, ['signal']);
-  const key = lockKey('leader.observe', 'leader', name);
   const client = clientAt(runningScheduler() ?? (await refuseNoNode()));
   const buffered: (QueueEntry | null)[] = [];
   const over = new AbortController();
@@ -149,7 +149,7 @@ async function* observeHolders<T>(
     wake();
   });
   onAbort(over.signal, () => (unsubscribe(), wake()));
-  const unlistens = [options.signal, ...ends].map((signal) => abortWith(signal, over));
+  const unlistens = ends.map((signal) => abortWith(signal, over));
   try {
     while (!over.signal.aborted) {
       const holder = buffered.shift();
@@ -163,8 +163,9 @@ async function* observeHolders<T>(
   }
 }
 
+/** A holder without data is an operator who has taken the leadership away. */
 function infoOf<T>(holder: QueueEntry | null): LeaderInfo<T> | null {
-  if (holder === null) return null;
+  if (holder === null || holder.data === null) return null;
   const value = decodeValue(Buffer.from(holder.data as Uint8Array).toString('latin1')) as T;
   return { value, node: holder.pid.node, token: holder.token as number };
 }
