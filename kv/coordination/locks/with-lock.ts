@@ -101,7 +101,9 @@ export async function runWithLocks<T>(
   const at = runningScheduler() ?? (await refuseNoNode());
   const scope = new LockScope(at, options.signal);
   try {
-    const holds = await scope.acquireAll(request, keys, options.timeoutMs);
+    const acquired = scope.acquireAll(request, keys, options.timeoutMs);
+    for (const key of keys) warnIfStuck(at, key, acquired);
+    const holds = await acquired;
     if (holds !== null) return await scope.run(() => fn(holds));
   } finally {
     await scope.release();
@@ -138,7 +140,6 @@ class LockScope {
     for (const key of [...new Set(keys)].sort()) {
       const limits = { signal: this.#waiting.signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
       const granted = acquire(at, { ...request, name: nameInKey(key), onLost: this.#lose }, limits);
-      warnIfStuck(at, key, granted);
       const hold = await granted.catch((error: unknown) => Promise.reject(this.#loss ?? (error as Error)));
       if (hold === null) return null;
       this.#holds.set(key, hold);
