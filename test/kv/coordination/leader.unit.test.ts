@@ -1,134 +1,153 @@
-/** Elections: one leads at a time, and all observe the same leaders in the same order. */
+/** Leader election: one leader at a time, and what observers see of it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { leader, Paxtor, withLock, type Leadership, type Proclaimed, type Quorate } from '../../../kv/index.ts';
-import { atom, Exit, tuple } from '../../../runtime/index.ts';
-import { eventually, settled } from '../kit/cluster-inside.ts';
-import { ThreeNodes } from '../kit/three-nodes.ts';
+import { listLocks, takeAway } from '../../../kv/coordination/locks/query.ts';
+import { leader, type LeaderInfo, type Leadership } from '../../../kv/index.ts';
+import { simulate, type TestNode } from '../../../kv/testing/index.ts';
+import { Exit } from '../../../runtime/index.ts';
+import { sleep, TIMES } from '../kit/lock-requests.ts';
 
-const cluster = new ThreeNodes();
-const { on } = cluster;
+type Observed = LeaderInfo<string> | null;
 
-/** Leads in a process of its own on that node, until `end` is called. */
-async function lead(number: number, name: string, value: unknown): Promise<{ leadership: Leadership; end(): void }> {
-  const { node } = cluster.nodes[number - 1] as Quorate;
-  return new Promise((resolve, reject) => {
-    const pid = node.spawn(async (self) => {
-      try {
-        const leadership = await leader.campaign(name, value);
-        resolve({ leadership, end: () => void node.run(async (other) => other.exit(pid, Exit.kill)) });
-        await self.receive();
-      } catch (error) {
-        reject(error as Error);
-      }
+const lead = (node: TestNode, value: string): Promise<Leadership<string>> =>
+  node.run(() => leader.campaign('job', value));
+
+const currentOn = (node: TestNode): Promise<Observed> => node.run(() => leader.current<string>('job'));
+
+const valuesOf = (events: Observed[]): (string | null)[] => events.map((event) => event?.value ?? null);
+
+/** Resolves after the first event, to an array that keeps growing. */
+function observeOn(node: TestNode): Promise<Observed[]> {
+  const events: Observed[] = [];
+  return node.run(
+    (self) =>
+      new Promise((resolve) => {
+        self.spawn(async () => {
+          for await (const event of leader.observe<string>('job')) resolve((events.push(event), events));
+        });
+      }),
+  );
+}
+
+test('one candidate leads at a time, and every node observes the leaders and their values in the same order', () =>
+  simulate({ seeds: 3 }, async (cluster) => {
+    const observed = await Promise.all(cluster.nodes.map(observeOn));
+    const expected: Observed[] = [];
+    let leaders = 0;
+    const campaign = async (node: string, name: string): Promise<void> => {
+      await using leadership = await leader.campaign('job', name);
+      assert.equal(++leaders, 1);
+      const { token } = leadership.hold;
+      assert.ok(token > (expected.at(-1)?.token ?? 0));
+      expected.push({ value: name, node, token }, { value: `${name} again`, node, token });
+      await sleep(200);
+      await leadership.proclaim(`${name} again`);
+      await sleep(200);
+      leaders -= 1;
+    };
+    const campaigns = cluster.nodes.flatMap((node) =>
+      ['a', 'b', 'c'].map((name) => node.run((self) => campaign(self.node, `${node.name} ${name}`))),
+    );
+    await Promise.all(campaigns);
+    await cluster.advance(200);
+    for (const events of observed) assert.deepEqual(events, [null, ...expected, null]);
+  }));
+
+test('concurrent proclamations take effect in the order of the calls', () =>
+  simulate({ seeds: 3 }, async ({ nodes: [n1, n2] }) => {
+    const leadership = await lead(n1, 'first');
+    await n1.run(() => Promise.all(['second', 'third', 'last'].map((value) => leadership.proclaim(value))));
+    assert.equal((await currentOn(n2))?.value, 'last');
+  }));
+
+test('an observer starts with the current leader and its latest value', () =>
+  simulate({}, async ({ nodes: [n1, n2, n3] }) => {
+    await n1.run((await lead(n1, 'former')).resign);
+    const leadership = await lead(n3, 'outdated');
+    await n3.run(() => leadership.proclaim('latest'));
+    const expected = { value: 'latest', node: 'n3@127.0.0.1', token: leadership.hold.token };
+    assert.deepEqual([await currentOn(n2), ...(await observeOn(n2))], [expected, expected]);
+  }));
+
+test('an election without candidates has no leader', () =>
+  simulate({}, async ({ nodes: [n1] }) => {
+    assert.deepEqual([await currentOn(n1), ...(await observeOn(n1))], [null, null]);
+  }));
+
+for (const end of ['resigns', 'is killed', 'crashes with its node', 'stops with its node'] as const)
+  test(`the vacancy is reported when the only leader ${end}`, () =>
+    simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {
+      const [n1, n2] = cluster.nodes;
+      const observers = [n2, cluster.node('n4')];
+      const { pid, resign } = await n1.run(async (self) => ({ pid: self.pid, ...(await leader.campaign('job', 'a')) }));
+      const observed = await Promise.all(observers.map(observeOn));
+      if (end === 'resigns') await n1.run(resign);
+      else if (end === 'is killed') await n2.run((self) => self.exit(pid, Exit.kill));
+      else if (end === 'crashes with its node') cluster.crash(n1);
+      else await cluster.stop(n1);
+      await cluster.advance(end === 'crashes with its node' ? 1.2 * TIMES.leaseMs : 200);
+      for (const node of observers) assert.equal(await currentOn(node), null);
+      assert.deepEqual(valuesOf(await observeOn(n2)), [null]);
+      await lead(n2, 'b');
+      await cluster.advance(200);
+      for (const events of observed) assert.deepEqual(valuesOf(events), ['a', null, 'b']);
+    }));
+
+test('the next candidate leads when the node of the leader crashes', () =>
+  simulate({}, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await lead(n3, 'first');
+    const next = lead(n1, 'second');
+    const events = await observeOn(n2);
+    cluster.crash(n3);
+    await next;
+    await cluster.until(() => events.at(-1)?.node === 'n1@127.0.0.1', { withinMs: 200 });
+  }));
+
+test('a leader that has lost its leadership is told, and cannot proclaim', () =>
+  simulate({}, async ({ nodes: [n1, n2] }) => {
+    const leadership = await lead(n1, 'first');
+    await n2.run(() => takeAway('leader', 'job', 200, () => undefined));
+    assert.equal(leadership.hold.signal.aborted, true);
+    await n1.run(() => assert.rejects(leadership.proclaim('too late'), { code: 'lock_lost' }));
+    await n1.run(leadership.resign);
+  }));
+
+test('an observer keeps running while an operator takes the leadership away', () =>
+  simulate({}, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    await lead(n1, 'first');
+    const events = await observeOn(n3);
+    const taken = n2.run(() => takeAway('leader', 'job', 1000, () => undefined));
+    await cluster.advance(500);
+    assert.equal(await currentOn(n3), null);
+    await taken;
+    await lead(n2, 'second');
+    await cluster.advance(200);
+    assert.deepEqual([...new Set(valuesOf(events))], ['first', null, 'second']);
+  }));
+
+test('a timeout or an invalid value leaves no candidate behind', () =>
+  simulate({}, async ({ nodes: [n1, n2] }) => {
+    const leadership = await n1.run(() => leader.campaign<unknown>('job', 'first'));
+    await n1.run(() => assert.rejects(leadership.proclaim(sleep), { code: 'invalid_value' }));
+    await n2.run(async () => {
+      await assert.rejects(leader.campaign('job', 1, { timeoutMs: 100 }), { code: 'timeout' });
+      await assert.rejects(leader.campaign('job', 'x'.repeat(20_000)), { code: 'invalid_value', message: /16384/ });
     });
-  });
-}
+    await n1.run(leadership.resign);
+    assert.deepEqual(await n2.run(() => listLocks('leader')), []);
+  }));
 
-/** All that is observed on a node until `last` is said. */
-function observed(number: number, name: string, last: unknown): Promise<readonly Proclaimed[]> {
-  return on(number, async () => {
-    const all: Proclaimed[] = [];
-    for await (const one of leader.observe(name)) {
-      all.push(one);
-      if (one.value === last) break;
-    }
-    return all;
-  });
-}
-
-test('one leads at a time; every node observes every leader, and what each says, in one order', async () => {
-  const everything = [1, 2, 3].map((n) => observed(n, 'many', 'end'));
-  let leading = 0;
-  const campaigns = Array.from({ length: 18 }, async (_, i) =>
-    on(1 + (i % 3), async () => {
-      await using leadership = await leader.campaign('many', `${i}`);
-      leading += 1;
-      assert.equal(leading, 1);
-      await Promise.all([leadership.proclaim(`${i} again`), leadership.proclaim(`${i} still`)]);
-      leading -= 1;
+test('an observer that awaits an event ends with return or with its signal', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const controller = new AbortController();
+      const [returned, aborted] = [leader.observe('job'), leader.observe('job', { signal: controller.signal })];
+      await Promise.all([returned.next(), aborted.next()]);
+      const pending = [returned.next(), aborted.next()];
+      await returned.return?.();
+      controller.abort();
+      for (const next of pending) assert.deepEqual(await next, { done: true, value: undefined });
     }),
-  );
-  await Promise.all(campaigns);
-  await on(1, async () => (await leader.campaign('many', 'end')).resign());
-  const [first, ...others] = await Promise.all(everything);
-  assert.ok(first !== undefined);
-  for (const other of others) assert.deepEqual(other, first);
-  assert.deepEqual(
-    first.map(({ number }) => number),
-    Array.from({ length: 3 * 18 + 1 }, (_, i) => i + 1),
-  );
-  for (let i = 0; i < 3 * 18; i += 3) {
-    const said: readonly Proclaimed[] = first.slice(i, i + 3);
-    const value = String(said[0]?.value);
-    assert.deepEqual(
-      said.map((one) => one.value),
-      [value, `${value} again`, `${value} still`],
-    );
-    assert.equal(new Set(said.map(({ token }) => token)).size, 1);
-    assert.ok((said[0]?.token ?? '') < (first[i + 3]?.token ?? ''));
-    assert.equal(said[0]?.node, cluster.name(1 + (Number(value) % 3)));
-  }
-});
-
-test('who observes is told of the present leader at first, and not of one that is gone', async () => {
-  const gone = await lead(1, 'present', 'gone');
-  await gone.leadership.resign();
-  const old = await lead(3, 'present', 'old');
-  await old.leadership.proclaim('present');
-  await on(2, async () => {
-    const events = leader.observe('present');
-    assert.equal((await events.next()).value?.value, 'present');
-    const next = lead(1, 'present', 'next');
-    old.end();
-    assert.equal((await events.next()).value?.value, 'next');
-    await (await next).leadership.resign();
-    const later = leader.observe('present').next();
-    await on(1, () => leader.campaign('present', 'last'));
-    assert.equal((await later).value?.value, 'last');
-    assert.equal((await events.next()).value?.value, 'last');
-  });
-});
-
-test('whoever loses the lock learns it, and cannot say anything any more', async () => {
-  const { leadership } = await lead(1, 'robbed', 'first');
-  await withLock(tuple(atom('$leader'), 'robbed'), { steal: true }, () =>
-    eventually(() => leadership.hold.signal.aborted),
-  );
-  await assert.rejects(leadership.proclaim('too late'), { code: 'lock_lost' });
-  await leadership.resign();
-});
-
-test('a leader whose node dies is followed by the next one', async () => {
-  await lead(3, 'dies', 'first');
-  const next = lead(1, 'dies', 'second');
-  const seen = observed(2, 'dies', 'second');
-  await cluster.crash(cluster.nodes[2]);
-  await next;
-  assert.equal((await seen).at(-1)?.node, cluster.name(1));
-  cluster.nodes[2] = await cluster.start(3);
-  await settled(...cluster.nodes);
-});
-
-test('giving up, and a value that is too large, leave nobody waiting', async () => {
-  const { leadership } = await lead(1, 'given up', 'first');
-  await on(2, async () => {
-    await assert.rejects(leader.campaign('given up', 1, { timeoutMs: 10 }), { code: 'timeout' });
-    await assert.rejects(leader.campaign('given up', 'x'.repeat(20_000)), { code: 'invalid_value', message: /16384/ });
-    await assert.rejects(
-      leadership.proclaim(() => 1),
-      { code: 'invalid_value' },
-    );
-  });
-  const events = leader.observe('given up');
-  assert.equal((await events.next()).value?.value, 'first');
-  const pending = events.next();
-  await events.return?.();
-  assert.deepEqual(await pending, { done: true, value: undefined });
-  await leadership.resign();
-  // the members tell what they know: one may not have heard of the end yet
-  await eventually(async () => {
-    const left = await on(1, () => Paxtor.query({ prefix: tuple(atom('$leader'), 'given up') }));
-    return left.length === 0;
-  });
-});
+  ));

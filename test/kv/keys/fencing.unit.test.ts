@@ -1,62 +1,49 @@
-/**
- * Writes under a lock: a holder that was away while the next one had the lock overwrites nothing. On three nodes in one
- * thread, by a plain call and as from a thread that does not run the bucket.
- */
+/** Fenced writes: a paused holder cannot overwrite what its successor wrote, on the bucket's thread or any other. */
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { describe, mock, test } from 'node:test';
 import { CASPaxos, kv, PaxosKV, Paxtor, withLock, type Hold, type StoreError } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
-import type { BucketContext } from '../../../kv/bucket/context.ts';
-import { LOCK_BUCKET, LOCK_SERVER } from '../../../kv/locks/messages.ts';
+import type { LockHold } from '../../../kv/coordination/locks/hold.ts';
 import { isForgettable } from '../../../kv/paxos/change.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { resume, suspend } from '../../../supervisors/index.ts';
 import { assertAnswer } from '../../kit/answers.ts';
 import { eventually } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
 
-/** Nobody is taken for lost because the machine is busy. */
-const PATIENT = { beatMs: 100, fenceMs: 60_000, stopMs: 50, takeoverMs: 62_000 };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 
-const cluster = new ThreeNodes({ locks: PATIENT });
+const cluster = new ThreeNodes({ leaseMs: 60_000 });
 const { on, newKey, going } = cluster;
 
 function fails(code: string): (error: unknown) => boolean {
   return (error) => hasCode(error, code) && (error as StoreError).outcome === 'not-applied';
 }
 
-/** Takes the lock from whoever has it, and works under it. */
 function steal<T>(number: number, lock: unknown, fn: (hold: Hold) => Promise<T>): Promise<T> {
   return on(number, () => withLock(lock, { steal: true }, fn));
 }
 
-/**
- * Node 1 has the lock and hears nothing while node 2 takes it away and does `next`; then node 1 goes on with `late`,
- * sure of its hold.
- */
+/** Node 2 steals the lock and runs `next`. Then node 1, which has not learned of the loss, runs `late`. */
 async function whilePaused<T>(next: (hold: Hold) => Promise<unknown>, late: (hold: Hold) => Promise<T>): Promise<T> {
   const lock = newKey();
   const work = async (hold: Hold): Promise<T> => {
-    const member = localBucket(cluster.nodes[0].node.scheduler, LOCK_BUCKET) as BucketContext;
-    const { locks } = member;
-    await suspend(LOCK_SERVER);
-    Object.assign(member, { locks: null }); // the member on this node would tell it
+    const { mock: events } = mock.method(hold as LockHold, 'onEvent', () => undefined);
     try {
       await steal(2, lock, next);
-      assert.notEqual(hold.state, 'lost'); // a thread that had to wait for the machine is in doubt
+      await eventually(() => events.callCount() > 0);
+      assert.notEqual(hold.state, 'lost');
       return await late(hold);
     } finally {
-      Object.assign(member, { locks });
-      await resume(LOCK_SERVER);
+      (hold as LockHold).lose('lock_stolen');
     }
   };
   return on(1, async () => {
     let working: Promise<T> | null = null;
-    const locked = withLock(lock, (hold) => (working = work(hold)));
-    // it hears of its loss as soon as it can
-    await locked.catch((error: unknown) => assert.ok(hasCode(error, 'lock_lost') || working !== null, String(error)));
+    await assert.rejects(
+      withLock(lock, (hold) => (working = work(hold))),
+      { code: 'lock_lost' },
+    );
     return working as unknown as Promise<T>;
   });
 }
@@ -64,7 +51,7 @@ async function whilePaused<T>(next: (hold: Hold) => Promise<unknown>, late: (hol
 /** Every way to write a register. */
 const writes: Readonly<Record<string, (key: string, holding?: Hold) => Promise<unknown>>> = {
   set: (key, holding) => kv.set(key, 'late', optionsOf(holding)),
-  change: (key, holding) => kv.update(key, () => 'late', optionsOf(holding)),
+  update: (key, holding) => kv.update(key, () => 'late', optionsOf(holding)),
   changeQuery: (key, holding) =>
     CASPaxos.changeQuery(
       key,
@@ -82,9 +69,9 @@ function optionsOf(holding: Hold | undefined): { readonly holding?: Hold } {
 }
 
 for (const way of ['here', 'elsewhere'] as const) {
-  describe(`a holder that wakes up late (${way})`, () => {
+  describe(`a holder that resumes after a pause (${way})`, () => {
     for (const [name, write] of Object.entries(writes)) {
-      test(`overwrites nothing by ${name}; without the lock as a guard it does`, async () => {
+      test(`is fenced in ${name}, but only with the option holding`, async () => {
         const [guarded, bare] = [newKey(), newKey()];
         await going(way, () =>
           whilePaused(
@@ -103,7 +90,7 @@ for (const way of ['here', 'elsewhere'] as const) {
       });
     }
 
-    test('is shut out before the next one has written anything, and where nothing is yet', async () => {
+    test('is shut out by fence before its successor has written, also from a missing key', async () => {
       const [there, fresh] = [newKey(), newKey()];
       await kv.set(there, 'before');
       await going(way, () =>
@@ -117,7 +104,7 @@ for (const way of ['here', 'elsewhere'] as const) {
               await assert.rejects(kv.set(key, 'late', { holding }), fails('fenced'));
               await assert.rejects(holding.fence(key), fails('fenced'));
             }
-            assert.equal(await kv.update(fresh, () => null, { holding }), null, 'nothing is to be written');
+            assert.equal(await kv.update(fresh, () => null, { holding }), null, 'the update writes nothing');
             const put = await PaxosKV.put(fresh, 'late', { holding });
             assertAnswer(put, { ok: false, error: 'fenced', outcome: 'not-applied' });
           },
@@ -131,7 +118,7 @@ for (const way of ['here', 'elsewhere'] as const) {
   });
 }
 
-test('each holder writes as often as it likes, and the next one after it', async () => {
+test('each holder can write repeatedly, and so can its successor', async () => {
   const [lock, key] = [newKey(), newKey()];
   for (const number of [1, 2, 3, 1]) {
     await on(number, async () => {
@@ -144,7 +131,7 @@ test('each holder writes as often as it likes, and the next one after it', async
   assert.equal(await kv.get(key), 8);
 });
 
-test('a key that ended remembers its guard, whether it was deleted or its lifetime ended', async () => {
+test('a key keeps its fencing record after a deletion or the end of its lifetime', async () => {
   const [deleted, ended] = [newKey(), newKey()];
   await whilePaused(
     async (holding) => {
@@ -168,7 +155,7 @@ test('a key that ended remembers its guard, whether it was deleted or its lifeti
   );
 });
 
-test('what was put stays what it is, whoever writes, and fencing leaves it', async () => {
+test('a write-once value is changed neither by fence nor by a late holder', async () => {
   const key = newKey();
   await whilePaused(
     async (holding) => {
@@ -182,7 +169,7 @@ test('what was put stays what it is, whoever writes, and fencing leaves it', asy
   );
 });
 
-test('a key has one guard: another lock is refused by name, until it takes the key over', async () => {
+test('a write under another lock is refused until that lock fences the key', async () => {
   const [key, first, second] = [newKey(), newKey(), newKey()];
   await on(1, () => withLock(first, (holding) => kv.set(key, 1, { holding })));
   await on(1, () =>
@@ -197,7 +184,7 @@ test('a key has one guard: another lock is refused by name, until it takes the k
   assert.equal(await kv.get(key), 3);
 });
 
-test('a hold that is over, or shared, or none at all, guards nothing', async () => {
+test('a released, shared or invalid hold is refused', async () => {
   const key = newKey();
   const over = await on(1, () => withLock(key, (hold) => Promise.resolve(hold)));
   await assert.rejects(kv.set(key, 1, { holding: over }), fails('lock_lost'));

@@ -1,20 +1,20 @@
-/** Processes that run in threads of their own. */
+/** Processes that run in their own threads. */
 import { appendFileSync } from 'node:fs';
 import { PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import type { Pid, Self } from '../../../runtime/index.ts';
 import { GenServer, Supervisor, type ChildSpec } from '../../../supervisors/index.ts';
 import { holdFor } from '../../fixtures/racing.ts';
 
-/** It hears nothing any more: what it is told waits behind an endless loop. */
+/** Holds a lock and blocks its thread, so it cannot learn of a loss. */
 export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<void> {
   const { token } = await Paxtor.lock(key, { self });
   self.send(owner, token);
-  // what was sent goes out first
+  // The message must leave the thread before the loop starts.
   await new Promise((resolve) => setTimeout(resolve, 20));
   for (;;);
 }
 
-/** The file grows for as long as it lives. */
+/** The file grows for as long as the process runs. */
 export async function workUnderLock(self: Self, how: 'lock' | 'withLock', file: string): Promise<void> {
   const work = (): never => {
     for (;;) appendFileSync(file, '.');
@@ -24,17 +24,10 @@ export async function workUnderLock(self: Self, how: 'lock' | 'withLock', file: 
   work();
 }
 
-/** Traps exits, and does not look at them. */
-export const startDeaf = (self: Self): Promise<Pid> =>
-  self.spawn(import.meta.url, 'stayDeaf', [], { thread: 0, link: true });
-
-export async function stayDeaf(self: Self): Promise<void> {
+/** Traps exits, and never reads them. */
+async function stayDeaf(self: Self): Promise<void> {
   self.trapExit(true);
   await self.receive(() => false);
-}
-
-export async function useDeaf(self: Self, owner: Pid): Promise<void> {
-  self.send(owner, await Paxtor.whereis(Paxtor.name('deaf', startDeaf)));
 }
 
 export async function putAndTell(self: Self, bucket: string, owner: Pid): Promise<void> {
@@ -45,7 +38,7 @@ export async function useAndEnd(_self: Self, key: string): Promise<void> {
   await withLock(key, () => PaxosKV.put(key, 'done'));
 }
 
-/** Its last words are a cast to a name that has to be looked up. */
+/** Its last action is a cast to a name that must be looked up first. */
 export async function useNamesAndEnd(self: Self): Promise<void> {
   await Paxtor.whereis(Paxtor.name('one', waitsForEver));
   GenServer.cast({ global: 'listener' }, 'last', { self });
@@ -53,7 +46,7 @@ export async function useNamesAndEnd(self: Self): Promise<void> {
 
 export const waitsForEver = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false));
 
-/** Its child is called `deaf`, and outlives it. */
+/** Its child `deaf` ignores the exit of the supervisor. */
 export class DeafTree extends Supervisor {
   static readonly module: string = import.meta.url;
   override init(): { children: ChildSpec[] } {
@@ -65,14 +58,7 @@ export async function useDeafTree(self: Self, owner: Pid): Promise<void> {
   self.send(owner, await Paxtor.whereis(Paxtor.name('tree', DeafTree.childSpec(undefined, { thread: 3 }))));
 }
 
-/** Holds its thread up for ever, when it runs a singleton on the main one. */
-export async function useDeafAndLoop(self: Self, owner: Pid): Promise<void> {
-  await useDeaf(self, owner);
-  await new Promise(setImmediate);
-  holdFor(self, Infinity);
-}
-
-/** Its end is about the last thing that its thread tells. */
+/** Its thread blocks directly after it has reported the exit. */
 export async function endAndLoop(self: Self): Promise<void> {
   await self.receive();
   setImmediate(() => setImmediate(() => holdFor(self, Infinity)));

@@ -1,4 +1,4 @@
-/** A lock holder outlives the members, and with them all that was known of its lock (PROTOCOL.md, 10.11). */
+/** A lock holder outlives the members, and with them every record of its lease. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, Paxtor, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
@@ -6,12 +6,13 @@ import { simulate, type TestNode } from '../../../../kv/testing/index.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
 import { withInside } from '../../kit/cluster-inside.ts';
+import { holding } from '../../kit/lock-requests.ts';
 import { forceReset, revertTo } from '../../kit/resets.ts';
 
 const lock = (node: TestNode): Promise<Hold> => node.run((self) => Paxtor.lock('job', { self }));
 
-for (const clusterSize of [1, 3]) {
-  test(`a partitioned holder has stopped when ${clusterSize} members have restarted empty and let the next one in`, () =>
+for (const clusterSize of [1, 3])
+  test(`a partitioned holder has stopped when ${clusterSize} members restart empty and grant its lock again`, () =>
     simulate({ nodes: clusterSize + 1, clusterSize, storage: 'memory' }, async (cluster) => {
       const members = cluster.nodes.slice(0, clusterSize);
       const client = cluster.node(`n${clusterSize + 1}`);
@@ -23,51 +24,41 @@ for (const clusterSize of [1, 3]) {
       assert.equal(first.state, 'lost');
       assert.ok(second.token > first.token);
     }));
-}
 
-test('a holder with longer times than the members have stops when it hears that they have restarted empty', () =>
+test('a holder with a longer lease than the members stops when it learns that they have restarted empty', () =>
   withInside(async (cluster) => {
-    const [member] = (await cluster.startSettledWith({ clusterSize: 1, storage: 'memory' }, 1)) as [Quorate];
-    const locks = { beatMs: 100, fenceMs: 600_000, stopMs: 50, takeoverMs: 700_000 };
-    const client = await cluster.start(2, { clusterSize: 1, join: [cluster.name(1)], locks });
+    const options = { clusterSize: 1, storage: 'memory', leaseMs: 1000 } as const;
+    const [member] = (await cluster.startSettledWith(options, 1)) as [Quorate];
+    const client = await cluster.start(2, { clusterSize: 1, join: [cluster.name(1)], leaseMs: 700_000 });
     await client.ready();
     const work = async (hold: Hold): Promise<void> => {
       await cluster.crash(member);
-      await cluster.start(1, { clusterSize: 1, storage: 'memory' });
-      await until(() => hold.state === 'lost');
+      await cluster.start(1, options);
+      await until(() => hold.state === 'lost', 'the loss', 30_000);
     };
-    await assert.rejects(
-      client.node.run(() => withLock('job', work)),
-      { code: 'lock_lost' },
-    );
+    const rejection = await client.node.run(() => withLock('job', work).catch((error: Error) => error));
+    assert.deepEqual([Reflect.get(rejection ?? {}, 'code'), rejection?.cause], ['lock_lost', undefined]);
   }));
 
-test('a single member on disk grants locks at once after a restart', () =>
-  simulate({ nodes: 1, clusterSize: 1 }, async (cluster) => {
-    const begunMs = cluster.now.getTime();
-    await cluster.stop('n1');
-    await cluster.restart('n1');
-    await lock(cluster.node('n1'));
-    assert.ok(cluster.now.getTime() - begunMs < 500, `${cluster.now.getTime() - begunMs} ms`);
-  }));
+for (const end of ['stop', 'crash'] as const)
+  test(`a single member on disk grants its former lock at once after a ${end} and a restart`, () =>
+    simulate({ nodes: 1 }, async (cluster) => {
+      const [n1] = cluster.nodes;
+      const first = await lock(n1);
+      await cluster[end](n1);
+      const endedMs = cluster.now.getTime();
+      await cluster.restart(n1);
+      assert.ok((await lock(n1)).token > first.token);
+      assert.ok(cluster.now.getTime() - endedMs < 500, `${cluster.now.getTime() - endedMs} ms`);
+    }));
 
-test('nodes that stop together do not wait long for a quorum, and their locks are free after the restart', () =>
-  simulate({ seeds: 4 }, async (cluster) => {
-    const first = await lock(cluster.node('n1'));
-    const begunMs = cluster.now.getTime();
-    await Promise.all(cluster.nodes.map((node) => cluster.stop(node)));
-    assert.ok(cluster.now.getTime() - begunMs < 1000, `${cluster.now.getTime() - begunMs} ms`);
-    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
-    assert.ok((await lock(cluster.node('n2'))).token > first.token);
-  }));
-
-test('an observer of an election sees the leaders after the members have restarted empty', () =>
+test('an observer sees the next leader after the members have restarted empty', () =>
   simulate({ nodes: 2, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const [member, client] = cluster.nodes;
     const seen: unknown[] = [];
     await client.run((self) =>
       self.spawn(async () => {
-        for await (const { value } of leader.observe('job')) seen.push(value);
+        for await (const current of leader.observe('job')) if (current !== null) seen.push(current.value);
       }),
     );
     for (const value of ['anna', 'bert']) {
@@ -92,25 +83,27 @@ test('the successor of the only member does not restart empty while that member 
     assert.equal(await n2.run(() => kv.get('key', { noQuorum: 'retry' })), 'kept');
   }));
 
-test('a released lock is not held again after a force reset to an outdated member', () =>
-  simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
-    const client = cluster.node('n4');
-    let release = (): void => undefined;
-    const held = client.run(() => withLock('job', () => new Promise<void>((resolve) => (release = resolve))));
-    await cluster.advance(1000);
-    cluster.cut('n3');
-    await cluster.advance(8000);
-    release();
-    await held;
-    await revertTo(cluster, 'n3');
-    assert.equal(await client.run(() => withLock('job', () => 'again')), 'again');
-  }));
+for (const next of ['n4', 'n1'])
+  test(`a released lock is granted to ${next} after a force reset to a member that missed the release`, () =>
+    simulate({ nodes: 4, clusterSize: 3, storage: 'memory' }, async (cluster) => {
+      const n4 = cluster.node('n4');
+      await holding(n4, 'keeps the lease in use');
+      const first = await holding(n4, 'job');
+      await cluster.advance(1000);
+      cluster.cut('n3');
+      await cluster.advance(8000);
+      await n4.run(first.finish);
+      await cluster.until(() => first.result === 'done');
+      await revertTo(cluster, 'n3');
+      await cluster.node(next).run(() => withLock('job', { timeoutMs: 30_000 }, () => undefined));
+    }));
 
 test('a grant after a force reset has a higher token, even if it was first made before the reset', async () => {
   for (const askedMs of [2, 4, 6])
     await simulate({ latencyMs: [2, 2], storage: 'memory' }, async (cluster) => {
-      const tokenOn = (name: string): Promise<string> =>
-        cluster.node(name).run(() => withLock('job', ({ token }) => token), { withinMs: 60_000 });
+      const tokenOn = (name: string): Promise<number> =>
+        cluster.node(name).run(() => withLock('job', ({ token }) => token), { withinMs: 120_000 });
+      await tokenOn('n1');
       await tokenOn('n2');
       await cluster.advance(50);
       const late = tokenOn('n1');

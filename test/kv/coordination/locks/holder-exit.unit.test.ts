@@ -1,82 +1,112 @@
-/** A process that is ended runs no `finally`: what it has begun under a lock learns it by the signal. */
+/** A process exits while it holds a lock. It runs no `finally` then, so the work that it started needs the signal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cron, leader, Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
-import { Exit, isDown } from '../../../../runtime/index.ts';
+import { cron, leader, Paxtor, withLock, type Hold, type StoreError } from '../../../../kv/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { Exit, isDown, type Self } from '../../../../runtime/index.ts';
 import { currentSelf } from '../../../../runtime/internal.ts';
-import { Agent, Task } from '../../../../supervisors/index.ts';
-import { eventually } from '../../kit/cluster-inside.ts';
-import { ThreeNodes } from '../../kit/three-nodes.ts';
-
-const { on } = new ThreeNodes();
+import { Agent, GenServer, Task } from '../../../../supervisors/index.ts';
+import { never, sleep } from '../../kit/lock-requests.ts';
 
 const awaitFailingTask = (): Promise<unknown> => Task.await(Task.async(() => Promise.reject(new Error('of the task'))));
+
+function testOnNode(name: string, fn: (self: Self) => Promise<void>): void {
+  test(name, () => simulate({ nodes: 1 }, ({ nodes: [n1] }) => n1.run(fn)));
+}
 
 const WAYS: Readonly<Record<string, () => Promise<Hold>>> = {
   'a leader': async () => (await leader.campaign('leader', null)).hold,
   'a lock': () => Paxtor.lock('lock'),
 };
 
-for (const [what, take] of Object.entries(WAYS)) {
-  test(`the signal of ${what} aborts when its process is ended, and not when it gives back`, async () => {
-    const holds: Hold[] = [];
-    const failing = on(1, async () => {
-      holds.push(await take());
+for (const [what, take] of Object.entries(WAYS))
+  testOnNode(`the signal of ${what} aborts when its process crashes, but not when it is released`, async (self) => {
+    let first: Hold | undefined;
+    const pid = self.spawn(async () => {
+      first = await take();
       await awaitFailingTask();
     });
-    await assert.rejects(failing);
-    await on(2, async () => {
-      holds.push(await take());
-      assert.equal(holds[0]?.signal.aborted, true);
-      await holds[1]?.release();
-    });
-    assert.equal(holds[1]?.signal.aborted, false);
+    await self.receive(isDown(self.monitor(pid)));
+    const second = await take();
+    assert.equal(first?.signal.aborted, true);
+    await second.release();
+    assert.equal(second.signal.aborted, false);
   });
-}
 
-test('the signal of a singleton has aborted when the next one runs', () =>
-  on(1, async (self) => {
-    const name = Paxtor.name('one', (own) => Agent.startLink(() => null, { self: own }));
-    const holds: (Hold | undefined)[] = [];
-    for (let i = 0; i < 2; i++) {
-      const pid = await Paxtor.whereis(name);
-      await Agent.get(pid, () => holds.push(Paxtor.hold()));
-      assert.equal(holds[0]?.signal.aborted, i === 1);
-      self.exit(pid, Exit.kill);
-      await self.receive(isDown(self.monitor(pid)));
-    }
-  }));
+testOnNode('the signal of a singleton has aborted when its successor runs', async (self) => {
+  const name = Paxtor.name('one', (own) => Agent.startLink(() => null, { self: own }));
+  const holds: (Hold | undefined)[] = [];
+  for (let i = 0; i < 2; i++) {
+    const pid = await Paxtor.whereis(name);
+    await Agent.get(pid, () => holds.push(Paxtor.hold()));
+    assert.equal(holds[0]?.signal.aborted, i === 1);
+    self.exit(pid, Exit.kill);
+    await self.receive(isDown(self.monitor(pid)));
+  }
+});
 
 const ENDS = [
-  ['its task has ended', awaitFailingTask, /of the task/],
+  ['crashes with its task', awaitFailingTask, /of the task/],
   ['is killed', (own = currentSelf()) => own?.exit(own.pid, Exit.kill), /killed/],
 ] as const;
 
-for (const [how, end, words] of ENDS) {
-  test(`a job that ${how} has failed, and is not run again as that of a lost node`, () =>
-    on(1, async () => {
-      let runs = 0;
-      cron(how, 1e9, () => ++runs === 1 && end(), { onDeath: 'again' });
-      const { outcome, error } = await cron.run(how);
-      assert.deepEqual([outcome, runs], ['failed', 1]);
-      assert.match(error ?? '', words);
-    }));
+for (const [how, end, reason] of ENDS)
+  testOnNode(`a cron job that ${how} counts as failed, and is not repeated as after a node failure`, async () => {
+    let runs = 0;
+    cron(how, 1e9, () => ++runs === 1 && end(), { onDeath: 'again' });
+    const { outcome, error } = await cron.run(how);
+    assert.deepEqual([outcome, runs], ['failed', 1]);
+    assert.match(error ?? '', reason);
+  });
+
+for (const reason of [Exit.kill, Exit.shutdown])
+  testOnNode(`withLock releases and withdraws when its process gets the signal ${reason.name}`, async (self) => {
+    const holds: Hold[] = [];
+    const work = (own: Self): Promise<unknown> => withLock('job', (hold) => (holds.push(hold), own.receive()));
+    const [holder, waiter] = [self.spawn(work), self.spawn(work)];
+    await sleep(500);
+    for (const pid of [waiter, holder]) self.exit(pid, reason);
+    await withLock('job', { timeoutMs: 200 }, () => undefined);
+    assert.deepEqual(
+      holds.map(({ signal }) => (signal.reason as StoreError).code),
+      ['lock_lost'],
+    );
+    assert.deepEqual(await Paxtor.query(), []);
+  });
+
+/** Starts `work` under a lock in a process that returns after 500 ms, and reports the state after `afterMs`. */
+async function leaveBehind(cluster: TestCluster, work: (self: Self) => unknown, afterMs = 7000): Promise<unknown> {
+  const [n1] = cluster.nodes;
+  const failures: string[] = [];
+  const note = ({ code }: StoreError): number => failures.push(code);
+  const leave = async (self: Self): Promise<void> => {
+    self.receive().catch(note);
+    withLock('key', () => work(self)).catch(note);
+    await sleep(500);
+  };
+  await n1.run((self) => self.spawn(leave, { implicitSelf: true }));
+  await cluster.advance(afterMs);
+  return { failures, isFree: await isKeyFree(cluster) };
 }
 
-test('when one of several locks is lost, the signals of all abort', async () => {
-  const signals: AbortSignal[] = [];
-  const work = on(1, () =>
-    withLocks(['a', 'b', 'c'], (holds) => new Promise(() => signals.push(...holds.map(({ signal }) => signal)))),
-  );
-  const rejected = assert.rejects(work, { code: 'lock_lost' });
-  await eventually(() => signals.length === 3);
-  await on(2, () => withLock('a', { steal: true }, () => withLock('c', () => null)));
-  assert.ok(signals.every(({ aborted }) => aborted));
-  await rejected;
-});
+const isKeyFree = ({ nodes: [n1] }: TestCluster): Promise<boolean> =>
+  n1.run(() => withLock('key', { ifAvailable: true }, Boolean));
 
-test('a process that has a lock which only tokens guard is not told that it has it alone', () =>
-  on(1, async () => {
-    await Paxtor.lock('fenced', { takeover: 'fenced' });
-    await assert.rejects(Paxtor.lock('fenced'), { code: 'badarg', message: /takeover/ });
+test('a function that outlives its process keeps the lock until it is done', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    assert.deepEqual(await leaveBehind(cluster, () => sleep(10_000)), { failures: [], isFree: false });
+    await cluster.advance(4000);
+    assert.equal(await isKeyFree(cluster), true);
+  }));
+
+test('a function loses the lock if it awaits a reply that its exited process cannot receive', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const left = await leaveBehind(cluster, (self) => GenServer.call(self.spawn(never), 1));
+    assert.deepEqual(left, { failures: ['lock_lost'], isFree: true });
+  }));
+
+test('a function loses the lock if the exit signal normal ends its process during a receive', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const left = await leaveBehind(cluster, (self) => (self.exit(self.pid, 'normal'), never()));
+    assert.deepEqual(left, { failures: ['lock_lost'], isFree: true });
   }));

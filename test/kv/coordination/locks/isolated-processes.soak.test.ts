@@ -1,16 +1,17 @@
-/** Locks and the store in processes with a thread of their own. */
+/** Locks and the store in processes that have their own thread. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Paxtor, startQuorate, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
-import { lockKeyOf } from '../../../../kv/coordination/singletons/messages.ts';
+import { takeAway } from '../../../../kv/coordination/locks/query.ts';
+import { runWithLocks } from '../../../../kv/coordination/locks/with-lock.ts';
 import { Exit, isDown, type LocalNode, type Pid, type Self } from '../../../../runtime/index.ts';
 import { Threads } from '../../../../runtime/node/threads.ts';
-import { pidThread } from '../../../../runtime/term/pid.ts';
 import { GenServer, Next, type CastResult, type InitResult } from '../../../../supervisors/index.ts';
 import { holdFor } from '../../../fixtures/racing.ts';
+import { LogRecorder } from '../../../kit/log.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
 import { waitsForEver } from '../../kit/busy-holder.ts';
@@ -19,10 +20,9 @@ import { paxosKvOf } from '../../kit/bound.ts';
 const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
 const module = new URL('../../kit/busy-holder.js', import.meta.url).href;
 
-async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promise<void>, more = {}): Promise<void> {
-  const log: string[] = [];
-  const logger = (_level: string, line: string): void => void log.push(line);
-  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger } as const;
+async function withNode(fn: (quorate: Quorate, log: LogRecorder) => Promise<void>, more = {}): Promise<void> {
+  const log = new LogRecorder();
+  const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: log.logger } as const;
   const epmd = { port: await freePort() };
   const quorate = await startQuorate({ name: 'busy@127.0.0.1', cookie: 'secret', epmd, ...alone, ...more });
   try {
@@ -32,11 +32,11 @@ async function withNode(fn: (quorate: Quorate, log: readonly string[]) => Promis
   }
 }
 
-test('an isolated holder in an endless loop is ended with its thread when its lock is lost', () =>
+test('an isolated holder in an endless loop is terminated with its thread when it loses its lock', () =>
   withNode(({ node }) =>
     node.run(async (self) => {
       const pid = await self.spawn(module, 'holdAndLoop', ['job', self.pid], { isolated: true });
-      const token = (await self.receive()) as string;
+      const token = (await self.receive()) as number;
       const ref = self.monitor(pid);
       await withLock('job', { steal: true }, async (next) => {
         assert.ok(next.token > token);
@@ -45,7 +45,7 @@ test('an isolated holder in an endless loop is ended with its thread when its lo
     }),
   ));
 
-/** Resolves when an isolated process works under the lock `job`; `size` is how much it has done. */
+/** Resolves when an isolated process works under the lock `job`; `size` measures its progress. */
 async function startWork(t: TestContext, self: Self, how: string): Promise<{ pid: Pid; size: () => number }> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-work-'));
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
@@ -56,26 +56,16 @@ async function startWork(t: TestContext, self: Self, how: string): Promise<{ pid
   return { pid, size };
 }
 
-test('so is one in withLock', (t) =>
+test('an isolated function in an endless loop is terminated when it loses its lock', (t) =>
   withNode(({ node }, log) =>
     node.run(async (self) => {
       const isGone = isDown(self.monitor((await startWork(t, self, 'withLock')).pid));
       await withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
-      await until(() => log.some((line) => line.includes('an isolated process is killed: its lock is lost')));
+      await until(() => log.has('lock_holder_killed'));
     }),
   ));
 
-for (const how of ['lock', 'withLock'])
-  test(`so is one by ${how} when the thread of the lock server dies`, (t) =>
-    withNode(({ node }) =>
-      node.run(async (self) => {
-        const isGone = isDown(self.monitor((await startWork(t, self, how)).pid));
-        node.killThread(node.systemThread);
-        await self.receive(isGone, { timeoutMs: 20_000 });
-      }),
-    ));
-
-test('a node that stops lets the next one in when its isolated holder is gone, not before', async (t) => {
+test('a node that shuts down releases a lock only after its isolated holder has been terminated', async (t) => {
   const founders = ['n1@127.0.0.1'];
   const options = {
     cookie: 'secret',
@@ -97,17 +87,7 @@ test('a node that stops lets the next one in when its isolated holder is gone, n
   assert.equal(await entered, size());
 });
 
-test('a singleton on another thread than its runner is killed when that dies, as its lock is free then', () =>
-  withNode(({ node }) =>
-    node.run(async (self) => {
-      const user = await self.spawn(module, 'useDeaf', [self.pid], { isolated: true });
-      const isGone = isDown(self.monitor((await self.receive()) as Pid));
-      node.killThread(pidThread(user));
-      await self.receive(isGone, { timeoutMs: 20_000 });
-    }),
-  ));
-
-test('the thread of an isolated process that used the store and its locks ends with it', () =>
+test('the thread of an isolated process that has used the store and a lock ends with the process', () =>
   withNode(async ({ node }) => {
     const threads = async (): Promise<number> => (await node.stats()).length;
     const before = await threads();
@@ -131,7 +111,7 @@ class Listener extends GenServer<null, never, string, unknown, Pid> {
   }
 }
 
-test('so does that of one that used a singleton, when its last cast to a global name has left', () =>
+test('the thread of an isolated process that has used a singleton ends after its last cast is delivered', () =>
   withNode(({ node }) =>
     node.run(async (self) => {
       const before = (await node.stats()).length;
@@ -143,8 +123,7 @@ test('so does that of one that used a singleton, when its last cast to a global 
     }),
   ));
 
-test("a holder outlasts a standstill of its own thread, and ends by its own clock at one of the node's", async (t) => {
-  const locks = { beatMs: 100, fenceMs: 1500, stopMs: 400, takeoverMs: 2000 };
+test('a holder survives a block of its own thread, but loses the lock in time if the system thread blocks', async (t) => {
   const both = {
     cookie: 'secret',
     clusterSize: 1,
@@ -152,7 +131,7 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
     dataDir: null,
     bootstrap: 'new',
   } as const;
-  const options = { ...both, logger: false, locks, epmd: { port: await freePort() } } as const;
+  const options = { ...both, logger: false, leaseMs: 2000, epmd: { port: await freePort() } } as const;
   const member = await startQuorate({ ...options, name: 'n1@127.0.0.1' });
   const client = await startQuorate({ ...options, name: 'n2@127.0.0.1' });
   t.after(() => Promise.all([client.stop(), member.stop()]));
@@ -163,7 +142,7 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
       await self.receive();
     }),
   );
-  await client.node.run((self) => holdFor(self, 2000));
+  await client.node.run((self) => holdFor(self, 2500));
   await until(() => hold.state !== 'doubtful');
   assert.equal(hold.state, 'held');
   const next = member.node.run(() => withLock('job', () => hold.state));
@@ -171,35 +150,21 @@ test("a holder outlasts a standstill of its own thread, and ends by its own cloc
   assert.equal(await next, 'lost');
 });
 
-test('a singleton ends with its lock while the thread of its runner is busy', () =>
-  withNode(
-    ({ node }) =>
-      node.run(async (self) => {
-        await self.spawn(module, 'useDeafAndLoop', [self.pid], { thread: 2 });
-        const isGone = isDown(self.monitor((await self.receive()) as Pid));
-        await withLock(lockKeyOf('deaf'), { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 })).finally(
-          () => node.killThread(2),
-        );
-      }),
-    { threads: 2 },
-  ));
-
 const ENDS: Record<string, (node: LocalNode, self: Self, top: Pid) => unknown> = {
   'it is killed': (_node, self, top) => self.exit(top, Exit.kill),
-  'its lock is lost': () => withLock(lockKeyOf('tree'), { steal: true }, () => null),
-  'its runner dies with its thread': (node) => node.killThread(2),
-  'the lock server dies beside a busy runner': async (node) => {
+  'its lock is lost': () => takeAway('singleton', 'tree', 0, () => undefined),
+  'the lock server dies while the thread of its first caller is blocked': async (node) => {
     await node.spawn(RACING, 'holdFor', [Infinity], { thread: 2 });
     node.killThread(node.systemThread);
   },
 };
 
 for (const [when, end] of Object.entries(ENDS))
-  test(`what is below a singleton on a thread is killed when ${when}`, () =>
+  test(`the children of a singleton on a worker thread are killed when ${when}`, () =>
     withNode(
       ({ node }) =>
         node.run(async (self) => {
-          // so that the end may come before a process that was spawned there has begun
+          // The end may then come before a process that was spawned on that thread has started.
           await self.spawn(RACING, 'delayTurns', [100], { thread: 3 });
           await self.spawn(module, 'useDeafTree', [self.pid], { thread: 2 });
           const top = (await self.receive()) as Pid;
@@ -210,18 +175,20 @@ for (const [when, end] of Object.entries(ENDS))
       { threads: 3 },
     ));
 
-test('a singleton without children that has ended frees its lock, however busy its thread is then', () =>
+test('a singleton that has exited frees its lock, even if its thread blocks directly afterwards', () =>
   withNode(
     ({ node }) =>
       node.run(async (self) => {
         const start = (own: Self): Promise<Pid> => own.spawn(module, 'endAndLoop', [], { thread: 2, link: true });
         self.send(await Paxtor.whereis(Paxtor.name('brief', start)), 'end');
-        await withLock(lockKeyOf('brief'), { timeoutMs: 20_000 }, () => null).finally(() => node.killThread(2));
+        await runWithLocks('test', 'singleton', ['brief'], { timeoutMs: 20_000 }, () => null).finally(() =>
+          node.killThread(2),
+        );
       }),
     { threads: 2 },
   ));
 
-test('with quick times a busy holder has less grace than is left until the next one', (t) =>
+test('with the shortest lease, a blocked holder is terminated within its time to stop', (t) =>
   withNode(
     ({ node }) =>
       node.run(async (self) => {
@@ -230,5 +197,5 @@ test('with quick times a busy holder has less grace than is left until the next 
         await withLock('job', { steal: true }, () => self.receive(isGone, { timeoutMs: 20_000 }));
         assert.ok(mock.calls.some(({ arguments: [, withinMs = Infinity] }) => withinMs < 10));
       }),
-    { locks: 'quick' },
+    { leaseMs: 250 },
   ));

@@ -1,96 +1,85 @@
-/** `Paxtor.query`: who holds the locks of the cluster and who waits for them, asked on any node. */
+/** `Paxtor.query`: the holders and waiters of all locks in the cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor, withLock, type LockStatus, type WithLockOptions } from '../../../../kv/index.ts';
-import { hasCode } from '../../../../runtime/errors.ts';
+import { kv, locks, Paxtor, withLock } from '../../../../kv/index.ts';
+import { simulate } from '../../../../kv/testing/index.ts';
 import { tuple } from '../../../../runtime/index.ts';
-import { until } from '../../../kit/wait.ts';
-import { ThreeNodes } from '../../kit/three-nodes.ts';
+import { holding, never, request, TIMES } from '../../kit/lock-requests.ts';
 
-const cluster = new ThreeNodes();
-const { on } = cluster;
-
-/** Takes the lock on that node, and gives it back when what it returns is called. */
-function keep(number: number, key: unknown, options: WithLockOptions = {}): () => Promise<void> {
-  let free: () => void = () => undefined;
-  const kept = new Promise<void>((resolve) => (free = resolve));
-  const over = on(number, () => withLock(key, options, () => kept));
-  return () => {
-    free();
-    return over;
-  };
-}
-
-/** As node 3 sees it, when so many hold the lock and wait for it. */
-async function seen(key: unknown, holders: number, waiters: number): Promise<LockStatus> {
-  let found: LockStatus | undefined;
-  await until(async () => {
-    [found] = await on(3, () => Paxtor.query({ prefix: key }));
-    return found?.holders.length === holders && found.waiters.length === waiters;
-  });
-  return found as LockStatus;
-}
-
-test('a lock is listed with its holder and those who wait, in their order', async () => {
-  const startedMs = Date.now();
-  const frees = [keep(1, 'a/b')];
-  await seen('a/', 1, 0);
-  frees.push(keep(2, 'a/b', { mode: 'shared' }));
-  await seen('a/', 1, 1);
-  frees.push(keep(1, 'a/b', { permits: 3 }));
-  const { key, holders, waiters } = await seen('a/', 1, 2);
-  assert.equal(key, 'a/b');
-  assert.deepEqual(
-    [...holders, ...waiters].map(({ node, permits }) => [node, permits]),
-    [
-      [cluster.name(1), 1],
-      [cluster.name(2), null],
-      [cluster.name(1), 3],
-    ],
-  );
-  assert.match(holders[0]?.token ?? '', /^[0-9a-f]{42}$/);
-  assert.deepEqual(
-    waiters.map(({ token }) => token),
-    [null, null],
-  );
-  for (const { sinceMs } of [...holders, ...waiters]) assert.ok(sinceMs >= startedMs && sinceMs <= Date.now());
-
-  await frees[0]?.();
-  const after = await seen('a/', 2, 0);
-  assert.ok(after.holders.every(({ token }) => (token ?? '') > (holders[0]?.token ?? '')));
-  await Promise.all(frees.map((free) => free()));
-  await until(async () => (await on(2, () => Paxtor.query())).length === 0);
-});
-
-test('a lock of a process is listed with its pid, and only locks whose keys begin with the prefix are', async () => {
-  await cluster.nodes[0].node.run(async (self) => {
-    const holds = [await Paxtor.lock(tuple('job', 1)), await Paxtor.lock(tuple('work', 1))];
-    const found = await Paxtor.query({ prefix: tuple('job') });
+test('a lock is listed with its holders, and with its waiters in their order', () =>
+  simulate({}, async (cluster) => {
+    const [n1, n2, n3] = cluster.nodes;
+    const startedMs = cluster.now.getTime();
+    const first = await holding(n1, 'a');
+    await request(n2, 'a', { mode: 'shared' });
+    await cluster.advance(200);
+    await request(n1, 'a', { permits: 3 });
+    await cluster.advance(200);
+    const [before] = await n3.run(() => Paxtor.query());
+    assert.deepEqual([before?.key, before?.holders.length], ['a', 1]);
+    const all = [...(before?.holders ?? []), ...(before?.waiters ?? [])];
     assert.deepEqual(
-      found.map(({ key, holders }) => [key, holders.map(({ pid, token }) => [pid.equals(self.pid), token])]),
-      [[tuple('job', 1), [[true, holds[0]?.token]]]],
+      all.map(({ node, permits, token, leaseMs }) => [node, permits, token, leaseMs]),
+      [
+        ['n1@127.0.0.1', 1, first.hold?.token, TIMES.leaseMs],
+        ['n2@127.0.0.1', null, null, TIMES.leaseMs],
+        ['n1@127.0.0.1', 3, null, TIMES.leaseMs],
+      ],
     );
-    assert.equal((await Paxtor.query()).length, 2);
-  });
-});
+    assert.ok(all.every(({ sinceMs }) => sinceMs >= startedMs && sinceMs <= cluster.now.getTime()));
+    await n1.run(first.finish);
+    await cluster.advance(200);
+    const [after] = await n3.run(() => Paxtor.query());
+    assert.deepEqual(
+      after?.holders.map(({ token }) => Number(token) > Number(first.hold?.token)),
+      [true, true],
+    );
+  }));
 
-test('bad options are refused, and without a quorum nothing is listed', async () => {
-  const refused = (error: unknown): boolean => hasCode(error, 'invalid_value');
-  for (const options of [{ prefix: 7 }, { timeoutMs: -1 }, { bucket: 'PaxosKV' }, { signal: {} }])
-    await assert.rejects(
-      on(1, () => Paxtor.query(options as never)),
-      refused,
-      JSON.stringify(options),
-    );
-  const signal = AbortSignal.abort();
-  await assert.rejects(
-    on(1, () => Paxtor.query({ signal })),
-    (error) => hasCode(error, 'aborted'),
-  );
-  await cluster.crash(cluster.nodes[1]);
-  await cluster.crash(cluster.nodes[2]);
-  await assert.rejects(
-    on(1, () => Paxtor.query()),
-    (error) => hasCode(error, 'no_quorum'),
-  );
-});
+test('the lock of a process is listed with its pid, by prefix, and apart from the keys of the store', () =>
+  simulate({}, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      await kv.set(tuple('job', 1), 'value');
+      const { token } = await Paxtor.lock(tuple('job', 1));
+      await Paxtor.lock(tuple('work', 1));
+      const found = await Paxtor.query({ prefix: tuple('job') });
+      assert.deepEqual(
+        found.map(({ key, holders }) => [key, holders.map((one) => [one.pid.equals(self.pid), one.token])]),
+        [[tuple('job', 1), [[true, token]]]],
+      );
+      assert.equal((await Paxtor.query()).length, 2);
+      assert.deepEqual([await kv.get(tuple('job', 1)), await kv.get(tuple('work', 1))], ['value', null]);
+    }),
+  ));
+
+test('locks.query sees the requests and aborts that its caller made just before', () =>
+  simulate({ nodes: 4, clusterSize: 3, seeds: 5, latencyMs: [0.1, 20] }, async (cluster) => {
+    const count = async (name: string): Promise<number> => {
+      const { held, pending } = await locks.query();
+      return [...held, ...pending].filter((one) => one.name === name).length;
+    };
+    for (const [i, node] of cluster.nodes.entries())
+      await node.run(async () => {
+        for (const name of ['contended', node.name]) {
+          locks.request(name, never).catch(String);
+          assert.equal(await count(name), name === 'contended' ? i + 1 : 1);
+        }
+        const controller = new AbortController();
+        locks.request('contended', { signal: controller.signal }, never).catch(String);
+        assert.equal(await count('contended'), i + 2);
+        controller.abort();
+        assert.equal(await count('contended'), i + 1);
+        await withLock('brief', () => undefined);
+        assert.equal(await count('brief'), 0);
+      });
+  }));
+
+test('a query rejects with invalid options, when it is aborted, and without a quorum', () =>
+  simulate({}, async (cluster) => {
+    const query = (options?: object): Promise<unknown> => cluster.nodes[0].run(() => Paxtor.query(options));
+    for (const options of [{ prefix: 7 }, { timeoutMs: -1 }, { bucket: 'PaxosKV' }, { signal: {} }])
+      await assert.rejects(query(options), { code: 'invalid_value' }, JSON.stringify(options));
+    await assert.rejects(query({ signal: AbortSignal.abort() }), { code: 'aborted' });
+    for (const name of ['n2', 'n3']) cluster.crash(name);
+    await assert.rejects(query(), { code: 'no_quorum' });
+  }));

@@ -1,7 +1,4 @@
-/**
- * The rules of the Web Locks API: the same tests run on `locks` with its cluster of three, and on Node's own
- * `navigator.locks` where there is one (Node 24), so that the two agree.
- */
+/** The Web Locks API. The same tests run on `locks` and, where Node.js has it, on `navigator.locks`. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,7 +11,7 @@ type Locks = typeof locks;
 
 const cluster = new InsideCluster();
 let nodes: readonly Quorate[] = [];
-/** As two programs have them: of the cluster those of two nodes, of Node the same one twice. */
+/** Two clients of each implementation: two nodes of the cluster, or the manager of Node.js twice. */
 const managers: Record<string, readonly [Locks, Locks]> = {};
 const own = (globalThis as { readonly navigator?: { readonly locks?: Locks } }).navigator?.locks;
 
@@ -32,7 +29,7 @@ function testBoth(name: string, fn: (here: Locks, there: Locks) => Promise<void>
     test(`${of}: ${name}`, () => fn(...(managers[of] as [Locks, Locks])));
 }
 
-/** A lock that is held until `free` is called with what its request is to resolve to. */
+/** Holds a lock until `free` is called. The request resolves to the argument of `free`. */
 async function keep(
   manager: Locks,
   name: string,
@@ -59,7 +56,7 @@ function rejects(name: string, promise: Promise<unknown>): Promise<void> {
   return assert.rejects(promise, (error) => error instanceof DOMException && error.name === name);
 }
 
-testBoth('the callback gets the lock, and the request what it gives or throws', async (here) => {
+testBoth('the callback gets the lock, and the request settles as the callback does', async (here) => {
   const shown = async (lock: WebLock | null): Promise<unknown> => [lock?.name, lock?.mode];
   assert.deepEqual(await here.request('result', shown), ['result', 'exclusive']);
   assert.deepEqual(await here.request('result', { mode: 'shared' }, shown), ['result', 'shared']);
@@ -80,22 +77,25 @@ testBoth('the callback gets the lock, and the request what it gives or throws', 
   );
 });
 
-testBoth('one is inside at a time, in the order of asking, and shared ones together', async (here, there) => {
-  const reader = await keep(here, 'order', 'shared');
-  assert.equal(await there.request('order', { mode: 'shared' }, () => 'together'), 'together');
-  const order: string[] = [];
-  const writer = there.request('order', () => void order.push('writer'));
-  await until(async () => (await pendingOf(here, 'order')) === 1);
-  const late = here.request('order', { mode: 'shared' }, () => void order.push('late reader'));
-  await until(async () => (await pendingOf(here, 'order')) === 2);
-  assert.deepEqual(order, []);
-  reader.free('read');
-  assert.equal(await reader.over, 'read');
-  await Promise.all([writer, late]);
-  assert.deepEqual(order, ['writer', 'late reader']);
-});
+testBoth(
+  'exclusive requests run one at a time in FIFO order, and shared requests run together',
+  async (here, there) => {
+    const reader = await keep(here, 'order', 'shared');
+    assert.equal(await there.request('order', { mode: 'shared' }, () => 'together'), 'together');
+    const order: string[] = [];
+    const writer = there.request('order', () => void order.push('writer'));
+    await until(async () => (await pendingOf(here, 'order')) === 1);
+    const late = here.request('order', { mode: 'shared' }, () => void order.push('late reader'));
+    await until(async () => (await pendingOf(here, 'order')) === 2);
+    assert.deepEqual(order, []);
+    reader.free('read');
+    assert.equal(await reader.over, 'read');
+    await Promise.all([writer, late]);
+    assert.deepEqual(order, ['writer', 'late reader']);
+  },
+);
 
-testBoth('ifAvailable: the callback gets null when somebody has the lock', async (here, there) => {
+testBoth('ifAvailable: the callback gets null if the lock is held', async (here, there) => {
   const kept = await keep(here, 'available');
   assert.equal(await there.request('available', { ifAvailable: true }, (lock) => lock), null);
   kept.free(0);
@@ -103,7 +103,7 @@ testBoth('ifAvailable: the callback gets null when somebody has the lock', async
   assert.equal(await there.request('available', { ifAvailable: true }, (lock) => lock?.name), 'available');
 });
 
-testBoth('steal: the request it is taken from rejects, and its callback goes on', async (here, there) => {
+testBoth('steal: the former holder rejects, and its callback continues', async (here, there) => {
   const kept = await keep(here, 'stolen');
   const waiting = here.request('stolen', () => 'after the thief');
   await until(async () => (await pendingOf(there, 'stolen')) === 1);
@@ -111,11 +111,11 @@ testBoth('steal: the request it is taken from rejects, and its callback goes on'
   assert.equal(await there.request('stolen', { steal: true }, () => 'mine'), 'mine');
   await robbed;
   assert.equal(await waiting, 'after the thief');
-  kept.free('nobody hears of it');
+  kept.free('ignored');
   await kept.over.catch(() => undefined);
 });
 
-testBoth('signal: ends the wait with its reason, and changes nothing once the callback runs', async (here, there) => {
+testBoth('signal: ends the wait with its reason, and has no effect once the callback runs', async (here, there) => {
   const kept = await keep(here, 'signal');
   const controller = new AbortController();
   let hasRun = false;
@@ -140,7 +140,7 @@ testBoth('signal: ends the wait with its reason, and changes nothing once the ca
   await assert.rejects(here.request('signal', { signal: AbortSignal.abort('text') }, run), (error) => error === 'text');
 });
 
-testBoth('what cannot be asked for is refused by a rejection, and the callback does not run', async (here) => {
+testBoth('an invalid request rejects, and its callback does not run', async (here) => {
   let runs = 0;
   const run = (): void => void (runs += 1);
   const { signal } = new AbortController();
@@ -173,7 +173,7 @@ testBoth('what cannot be asked for is refused by a rejection, and the callback d
   assert.equal(runs, 3);
 });
 
-testBoth('query tells who holds and who waits, with the mode and the client', async (here, there) => {
+testBoth('query lists held and pending requests with their modes and clients', async (here, there) => {
   const kept = await keep(here, 'query', 'shared');
   const waiting = there.request('query', () => undefined);
   await until(async () => (await pendingOf(there, 'query')) === 1);
@@ -187,7 +187,7 @@ testBoth('query tells who holds and who waits, with the mode and the client', as
   await until(async () => (await here.query()).held.every(({ name }) => name !== 'query'));
 });
 
-test('a name is the lock of that key, and the client says node and thread', async () => {
+test('a name is the same lock as that key, and the client id names the node and thread', async () => {
   const [here, there] = managers['the cluster'] as [Locks, Locks];
   await (nodes[2] as Quorate).node.run(async () => {
     await using _hold = await Paxtor.lock('same');
@@ -198,7 +198,7 @@ test('a name is the lock of that key, and the client says node and thread', asyn
   assert.deepEqual(held, [{ name: 'same', mode: 'exclusive', clientId: `${cluster.name(2)}/0` }]);
   kept.free(0);
   await kept.over;
-  // Node 24 keeps a lock whose callback threw at once
+  // Node.js 24 keeps a lock whose callback throws synchronously, so only the cluster is tested here.
   await assert.rejects(
     here.request('same', () => {
       throw new RangeError('at once');
@@ -208,7 +208,7 @@ test('a name is the lock of that key, and the client says node and thread', asyn
   assert.deepEqual(await there.query(), { held: [], pending: [] });
 });
 
-test('without a node of the store a request is an InvalidStateError', async () => {
+test('on a node without the store, a request rejects with an InvalidStateError', async () => {
   const stranger = await cluster.stranger('n9@127.0.0.1');
   const bound = boundTo(await startCaller(stranger), locks);
   await rejects(
