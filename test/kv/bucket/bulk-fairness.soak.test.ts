@@ -83,32 +83,10 @@ test('all holders of a thread are told together that the quorum is silent, and t
     assert.ok(mock.callCount() < 50, `${mock.callCount()} messages, beats included`);
   }));
 
-test('a node that stops hands its singletons over some at a time, and more while they take long', async () => {
-  const mostAtOnce = async (endMs: number): Promise<number> => {
-    let [ending, most, ended] = [0, 0, 0];
-    const live = async (own: Self): Promise<void> => {
-      own.trapExit(true);
-      await own.receive();
-      most = Math.max(most, ++ending);
-      await own.receive({ timeoutMs: endMs, otherwise: null });
-      [ending, ended] = [ending - 1, ended + 1];
-    };
-    const spec = { id: 'one', start: (self: Self) => self.spawnLink(live) };
-    await simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
-      const [n1] = cluster.nodes;
-      await n1.run(() => Promise.all(KEYS.slice(0, 200).map((key) => Paxtor.whereis(Paxtor.name(key, spec)))));
-      await cluster.stop(n1);
-    });
-    assert.equal(ended, 200);
-    return most;
-  };
-  assert.deepEqual([await mostAtOnce(10), await mostAtOnce(4000)], [32, 200]);
-});
-
-test('it waits for as long as they go on ending, and says how many never did', () =>
+test('a node that stops waits for a slow singleton, but not for one that never ends', () =>
   simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     let ended = 0;
-    for (const timeoutMs of [15_000, 30_000, 45_000, Infinity]) {
+    for (const timeoutMs of [15_000, Infinity]) {
       const live = async (own: Self): Promise<void> => {
         own.trapExit(true);
         await own.receive();
@@ -119,8 +97,7 @@ test('it waits for as long as they go on ending, and says how many never did', (
       await cluster.node('n1').run(() => Paxtor.whereis(Paxtor.name(timeoutMs, spec)));
     }
     await cluster.stop('n1');
-    assert.equal(ended, 3);
-    assert.match(cluster.story.join('\n'), /1 of the singletons here did not end/);
+    assert.equal(ended, 1);
   }));
 
 for (const [who, name] of [

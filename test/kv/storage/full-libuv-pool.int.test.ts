@@ -4,12 +4,11 @@ import { test } from 'node:test';
 import { createFifo } from '../../kit/fifo.ts';
 import { ClusterProgram } from '../kit/cluster-program.ts';
 
-/** Longer than the defaults, so that a busy test machine does not cost the lock. */
-const locks = { beatMs: 200, fenceMs: 2500, stopMs: 50, takeoverMs: 3000 };
+const leaseMs = 3000;
 
 for (const threads of [0, 1]) {
   test(`puts are acknowledged and an idle lock is kept while two of three pools are full, threads: ${threads}`, async (t) => {
-    const cluster = await ClusterProgram.create({ threads, locks });
+    const cluster = await ClusterProgram.create({ threads, leaseMs });
     t.after(() => cluster.end());
     const nodes = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
     const [first, second, holder] = nodes;
@@ -18,7 +17,7 @@ for (const threads of [0, 1]) {
     const fifo = createFifo(t);
     for (const node of [first, second]) await node.ask('fillPool', fifo.path);
 
-    const leaseEndsAt = performance.now() + locks.takeoverMs;
+    const leaseEndsAt = performance.now() + leaseMs;
     for (let key = 0; performance.now() < leaseEndsAt; key++)
       assert.deepEqual(await nodes[key % 3]?.ask('put', key, key, { timeoutMs: 10_000 }), { ok: true, value: key });
     // These values are enough for a new log file and a checkpoint.

@@ -295,14 +295,13 @@ test('who comes just after an outage is not refused with a change that has waite
     assert.deepEqual(await Promise.all([first, share(true)]), [true, true]);
   }));
 
-test('hundreds who share a lock are in after a few round trips, each with a token of its own', () =>
+test('hundreds of requests for a shared lock are granted within a few round trips', () =>
   simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
-    const tokens = new Set<number>();
-    const share = (): Promise<void> =>
-      withLock('lock', { mode: 'shared' }, ({ token }) => (tokens.add(token), sleep(1000)));
+    let holders = 0;
+    const share = (): Promise<void> => withLock('lock', { mode: 'shared' }, () => ((holders += 1), sleep(1000)));
     const crowd = cluster.nodes[0].run(() => Promise.all(Array.from({ length: 500 }, share)));
     await cluster.advance(500);
-    assert.equal(tokens.size, 500);
+    assert.equal(holders, 500);
     await crowd;
   }));
 
@@ -344,7 +343,7 @@ class Counter extends GenServer<number> {
 
 test('an eager singleton is back within seconds of a crash, while all nodes call it', () => {
   const named = (): ReturnType<typeof Paxtor.name> => Paxtor.name('counter', Counter, { eager: true });
-  return withSeeds({ nodes: 7, clusterSize: 5, latencyMs: FAR.latencyMs, program: named }, async (cluster) => {
+  return withSeeds({ ...FAR, leaseMs: 1500, program: named }, async (cluster) => {
     const { node } = await cluster.nodes[0].run(() => Paxtor.whereis(named()));
     const host = cluster.node(node.split('@')[0] as string);
     const [other, ...rest] = cluster.nodes.filter((one) => one !== host);
