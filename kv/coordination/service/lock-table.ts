@@ -328,17 +328,19 @@ export class LockTable {
 
   /** Runs an operation and takes its result as the view, unless a hint has brought a newer version meanwhile. */
   async #refresh(queue: LocalQueue, operation: () => Promise<Versioned | null>): Promise<readonly QueueEntry[]> {
-    const { hints, hintedVersion } = queue;
+    const { hints, hintedVersion, version } = queue;
     const watchers = [...(queue.watchers ?? [])];
     queue.hintedVersion = 0;
     const found = await operation().catch((error: unknown) => {
       queue.hintedVersion = Math.max(queue.hintedVersion, hintedVersion);
       throw error;
     });
-    for (const watcher of watchers) watcher.isReady = true;
     const hadHints = queue.hints !== hints;
-    if (hadHints && found !== null && found.version < queue.version) return readQueue(found);
     if (hadHints && found === null) queue.hintedVersion = Infinity;
+    // A missing register has no version, so it may be older than the view that a hint has brought meanwhile.
+    if (found === null && queue.version !== version) return [];
+    for (const watcher of watchers) watcher.isReady = true;
+    if (hadHints && found !== null && found.version < queue.version) return readQueue(found);
     this.#setView(queue, found);
     return queue.entries;
   }
