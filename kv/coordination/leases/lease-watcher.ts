@@ -44,6 +44,7 @@ const POLL_DISCONNECTED = 0.02;
 /** Expired ids are only a cache. An id that was dropped is read again. */
 const EXPIRED_MAX = 1000;
 const RETRY_MS = 100;
+const DISCOVER_MS = 60_000;
 
 export class LeaseWatcher {
   readonly #registers: Registers;
@@ -95,16 +96,16 @@ export class LeaseWatcher {
     }
   }
 
-  /** Hints reveal only leases that are still renewed, so the others are listed once. */
+  /** Finds the leases whose hints this node has missed. If their nodes are gone, nothing else would expire them. */
   async #discover(): Promise<void> {
-    for (const { signal } = this.#self; !signal.aborted; await pause(this.#env, RETRY_MS, signal)) {
-      try {
-        for await (const found of this.#registers.list(LEASE_PREFIX)) this.#observe(idOf(found.key), found);
-        return;
-      } catch (error) {
-        asStoreError(error);
-      }
+    let waitMs = DISCOVER_MS;
+    try {
+      for await (const found of this.#registers.list(LEASE_PREFIX)) this.#observe(idOf(found.key), found);
+    } catch (error) {
+      asStoreError(error);
+      waitMs = 10 * RETRY_MS;
     }
+    this.#env.setTimer(waitMs, () => this.#self.signal.aborted || void this.#discover(), true);
   }
 
   readonly #onHint: HintListener = (hint) => {
