@@ -26,6 +26,7 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/coordination/service/lock-table', 'QUEUED_MAX', '200', 2),
   limit('kv/coordination/service/lock-table', 'OPERATIONS_MAX', '128', 3),
   limit('kv/coordination/service/server', 'SWEEP_AFTER_MS', '60_000', 1000),
+  limit('kv/coordination/leases/lease-watcher', 'DISCOVER_MS', '60_000', 2000),
   // A run can put unreliable-registers.ts between the lock server and its backend.
   {
     module: 'kv/node/coordination',

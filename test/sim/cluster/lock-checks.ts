@@ -80,6 +80,13 @@ export class LockChecks {
     }
   }
 
+  /** No holder may count on a lease that has expired. */
+  onLeaseExpired(owner: Life): void {
+    const holders = [...this.#active.values()].flat().filter(({ life }) => life === owner && !life.isOver);
+    const unaware = holders.find(({ hold }) => (hold?.remainingMs() ?? 0) > 0);
+    if (unaware !== undefined) this.#world.fail(new Violation(`the lease of ${describe(unaware)} has expired early`));
+  }
+
   isHeld(resource: string): boolean {
     return this.#active.has(resource);
   }

@@ -38,11 +38,14 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'return this.#lose(term);\n            this.#extend(term, deadline);',
     'return this.#lose(term);\n            this.#extend(term, new Deadline(this.#env, validMs));',
   ]),
-  control('expiry-unconditional', 'a lease is expired by compare-and-set', 'locks/backend', [
-    WATCHER,
-    'current?.version === version ? null : KEEP',
-    'null',
-  ]),
+  // The read before the expiry makes the same comparison, so this control removes both.
+  control(
+    'expiry-unconditional',
+    'a lease is expired only if it still has the version that was seen',
+    'locks/backend',
+    [WATCHER, 'current?.version === version ? null : KEEP', 'null'],
+    [WATCHER, 'await this.#read(id);', ''],
+  ),
   control('renewal-revives', 'a renewal does not create an expired lease again', 'locks/backend', [
     OWN_LEASE,
     'current?.value ?? KEEP',
@@ -78,12 +81,12 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'innerOf(self).end(lockLostReason(name))',
     'undefined',
   ]),
-  control('global-continues', 'a process that has lost its { global } name exits', 'locks/roles', [
+  control('global-continues', 'a process that has lost its { global } name exits', 'locks/role-takeovers', [
     'coordination/global-names',
     'innerOf(self).end(',
     'void (',
   ]),
-  control('singleton-continues', 'a singleton that has lost its lock is ended', 'locks/roles', [
+  control('singleton-continues', 'a singleton that has lost its lock is ended', 'locks/role-takeovers', [
     'coordination/singletons/runner',
     'this.#tree.endNow(lockLostReason(name));',
     'return;',

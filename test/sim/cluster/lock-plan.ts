@@ -30,6 +30,7 @@ export interface LockParameters {
   readonly fenced: number;
   /** Shares of the backend's operations and hints. */
   readonly backendFaults: number;
+  readonly backendDelays: number;
   readonly lostHints: number;
 }
 
@@ -79,13 +80,15 @@ export function drawLockParameters(
     requests: least + random.below(most - least + 1),
     isCrowd: spec.isCrowd ?? false,
     hasRoles: spec.hasRoles ?? false,
-    keys: random.pick([1, 1, 2, 3]),
+    // With many keys, no later change of a queue cleans up after an abandoned request.
+    keys: random.pick(spec.isBackendUnreliable && !spec.hasRoles ? [1, 2, 10] : [1, 1, 2, 3]),
     leasesMs: Array.from({ length: machines }, () => commonMs ?? drawLease()),
-    keepsLeases: random.chance(0.5),
+    keepsLeases: random.chance(spec.isBackendUnreliable ? 0.8 : 0.3),
     slowest: random.below(machines),
     steals: random.pick([0, 0, 0, 0.1]),
     fenced: random.pick([0, 0, 0.3]),
     backendFaults: spec.isBackendUnreliable ? random.pick([0.03, 0.1, 0.3, ...(spec.hasRoles ? [0] : [])]) : 0,
+    backendDelays: spec.isBackendUnreliable ? random.pick([0, 0.05, 0.2]) : 0,
     lostHints: spec.isBackendUnreliable ? random.pick([0, 0.3, 1]) : 0,
   };
 }
@@ -112,7 +115,7 @@ export function drawRequest(random: Random, parameters: Parameters, locks: LockP
     mode: hasModes ? mode : 'wait',
     isFenced: random.chance(locks.fenced),
     holdMs: random.between(0, random.pick([1, 40, leaseMs / 2, Math.min(2 * leaseMs, 2000)])),
-    timeoutMs: random.chance(0.1) ? random.between(1, 2 * leaseMs) : Infinity,
+    timeoutMs: random.chance(0.25) ? random.between(1, random.pick([40, 2 * leaseMs])) : Infinity,
     cancel: random.chance(0.35) ? drawCancellation(random, leaseMs, parameters.latencyMs[1]) : null,
   };
   if (!locks.isCrowd) return request;
@@ -131,6 +134,6 @@ export function describeLocks(locks: LockParameters): string {
   return (
     `${locks.requests} requests for ${locks.keys} locks (steals ${locks.steals}, fenced ${locks.fenced}), ` +
     `leases of ${locks.leasesMs.join(', ')} ms, slowest clock on n${locks.slowest + 1}, ` +
-    `backend faults ${locks.backendFaults}, lost hints ${locks.lostHints}`
+    `backend faults ${locks.backendFaults}, delays ${locks.backendDelays}, lost hints ${locks.lostHints}`
   );
 }

@@ -3,7 +3,7 @@
  * stops and when the next one starts (PROTOCOL.md, 10). Random faults rarely last long enough for that.
  */
 import type { Random } from '../../../kv/testing/random.ts';
-import { plainRequest, type PlannedRequest } from './lock-plan.ts';
+import { LOCK_KINDS, plainRequest, ROLE_KINDS, type PlannedRequest } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { PlannedFault, Plot } from './plan.ts';
 
@@ -40,9 +40,10 @@ export function drawTakeover(random: Random, { machines, locks }: Parameters): P
   const stage: Stage = { random, leaseMs, holder, others, atMs, forMs: random.between(0.7, 1.5) * leaseMs };
   const faults = isChanging ? changeMembers(stage) : random.pick(FAILURES)(stage);
   const busyMs = Math.max(...faults.map((one) => one.atMs)) + stage.forMs + leaseMs;
+  const kind = locks.hasRoles ? random.pick(ROLE_KINDS) : null;
   const request = (place: number, i: number): PlannedRequest => ({
-    ...plainRequest(i + 1, random.pick(['process', 'withLock'] as const), place, 0),
-    atMs: place === holder ? 0 : atMs - 100,
+    ...plainRequest(i + 1, kind ?? random.pick(LOCK_KINDS), place, 0),
+    atMs: i < 2 ? i * (atMs - 100) : atMs + random.between(0.5, 1.5) * leaseMs,
     holdMs: place === holder ? busyMs : leaseMs / 4,
   });
   return { requests: [holder, ...others].map(request), faults, busyMs };

@@ -4,10 +4,10 @@ import type { Life } from '../../../kv/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { GuardedWrites } from './guarded-writes.ts';
 import { LockCallers, promptMs, sleepOn, type Call, type CallerContext } from './lock-callers.ts';
-import { LockChecks } from './lock-checks.ts';
+import { isHolding, LockChecks } from './lock-checks.ts';
 import { plainRequest, ROLE_KINDS, type LockParameters, type PlannedRequest, type RequestKind } from './lock-plan.ts';
 import { RoleCallers } from './role-callers.ts';
-import type { Pid, Quorate, Self } from './system.ts';
+import type { Hold, Pid, Quorate, Self } from './system.ts';
 import type { Site, World } from './world.ts';
 
 /** Runs the world until `describeMissing` returns nothing, and fails if that takes too long. */
@@ -50,6 +50,7 @@ export class LockWork implements CallerContext {
     this.locks = locks;
     this.isCalm = isCalm;
     this.checks = new LockChecks(world, locks);
+    world.backend.onExpired = (owner) => this.checks.onLeaseExpired(owner);
     this.#lockCallers = new LockCallers(this);
     this.#roleCallers = new RoleCallers(this);
   }
@@ -143,8 +144,11 @@ export class LockWork implements CallerContext {
   async #reside(self: Self, life: Life): Promise<void> {
     if (this.locks.hasRoles) await this.#roleCallers.reside(self, life);
     const { signal } = self;
-    const untilLost = (hold: { signal: AbortSignal }): Promise<unknown> =>
-      new Promise((resolve) => hold.signal.addEventListener('abort', resolve));
+    const untilLost = (hold: Hold): Promise<unknown> => {
+      const state = { isActive: () => isHolding(hold), isPromiseVoid: () => signal.aborted };
+      this.checks.onHeld({ name: 'the resident', resource: life.machine.name, life, hold, ...state });
+      return new Promise((resolve) => hold.signal.addEventListener('abort', resolve));
+    };
     for (; this.locks.keepsLeases && !signal.aborted; await sleepOn(life, RETRY_MS))
       await this.world.system.withLock(life.machine.name, untilLost).catch(() => null);
     await self.receive(() => false);

@@ -10,6 +10,8 @@ import type { Hold, Pid, Self, System } from './system.ts';
 
 const IDLE_MS = 400;
 const TICK_MS = 400;
+/** It is longer than the stop time of a lease, so a server that has lost its lock must not be asked politely. */
+const TERMINATE_MS = 300;
 const POLL_MS = 50;
 const STANDBY = 'standby singleton';
 
@@ -32,6 +34,11 @@ function serverClassOf(system: System): ServerClass {
 
     override handleCall(): CallResult<null, Pid> {
       return system.Next.reply(this.self.pid, null);
+    }
+
+    override terminate(): Promise<void> {
+      const { env } = system.innerOf(this.self).scheduler;
+      return new Promise((resolve) => env.setTimer(TERMINATE_MS, resolve, true));
     }
   }
   serverClasses.set(system, RoleServer);
@@ -102,10 +109,13 @@ export class RoleCallers {
     await leadership.resign();
   }
 
-  async singleton({ request: { key, id }, self, isProbe }: Call): Promise<void> {
+  async singleton({ request: { key, id, holdMs }, self, life, isProbe }: Call): Promise<void> {
     const { Paxtor, Exit } = this.#system;
-    const name = Paxtor.name(key, this.#server.childSpec(`singleton ${key}`), { idleMs: IDLE_MS });
-    const pid = await this.#server.call(name, 'pid', { self, timeoutMs: 20_000 });
+    const options = { idleMs: IDLE_MS, ...(id % 2 === 1 ? { placement: 'local' as const } : {}) };
+    const name = Paxtor.name(key, this.#server.childSpec(`singleton ${key}`), options);
+    const call = (): Promise<Pid> => this.#server.call(name, 'pid', { self, timeoutMs: 20_000 });
+    const pid = await call();
+    for (let leftMs = holdMs - IDLE_MS; leftMs > 0; leftMs -= IDLE_MS / 2) await sleepOn(life, IDLE_MS / 2).then(call);
     if (isProbe) return;
     if (id % 4 === 0) await Paxtor.move(name);
     if (id % 4 === 1 && !this.#context.isCalm) self.exit(pid, Exit.kill);
@@ -151,10 +161,11 @@ export class RoleCallers {
     for await (const current of this.#system.leader.observe<number[]>(key)) {
       this.counts.leaderEvents += 1;
       this.#context.world.note(life.machine.place, `sees leader ${key}`, JSON.stringify(current));
+      const wasVacant = observer.last === null;
       observer.last = current;
       if (current === null) continue;
       const [{ token }, [id = 0, proclaimed = 0]] = [current, current.value];
-      if (token < newest.token || (token === newest.token && proclaimed < newest.proclaimed))
+      if (token < newest.token || (token === newest.token && (wasVacant || proclaimed < newest.proclaimed)))
         this.#fail(`an observer of leader ${key} on ${life.machine.name} has gone back to request ${id}`);
       newest = { token, proclaimed };
       this.#noteLeader(key, token, id);

@@ -270,6 +270,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     locks: { requests: [0, 0], leasesMs: [500, 2000, 5000] },
     plot: drawTakeover,
   }),
+  scenario('locks/role-takeovers', 'the same for leaders, singletons, { global } names, cron and once', {
+    ...ONLY_LOCKS,
+    sizes: [VOTERS],
+    surplus: [0, 1],
+    replaceAfterMs: [20_000],
+    locks: { requests: [0, 0], leasesMs: [500, 1000], hasRoles: true },
+    plot: drawTakeover,
+  }),
   scenario('locks/faults', 'locks are in use while nodes are partitioned, pause and restart, and members change', {
     ...FAULTY_LOCKS,
     locks: { requests: [10, 50] },

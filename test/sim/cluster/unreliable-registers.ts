@@ -17,9 +17,11 @@ import type { LockParameters } from './lock-plan.ts';
 import type { World } from './world.ts';
 
 /** What the registers of all nodes in a run share. */
-export interface BackendState {
-  isHealed: boolean;
-  readonly expiredLeases: Set<string>;
+export class BackendState {
+  isHealed = false;
+  readonly leases: Map<string, { readonly owner: Life; isExpired: boolean }> = new Map();
+  /** Gets the node whose newest lease has just been deleted. */
+  onExpired: (owner: Life) => void = () => undefined;
 }
 
 export class UnreliableRegisters implements Registers {
@@ -29,6 +31,7 @@ export class UnreliableRegisters implements Registers {
   readonly #locks: LockParameters;
   /** Changes that were reported as `unknown`. They take effect after the next change, unless that change writes. */
   readonly #pending = new Map<string, RegisterChange>();
+  #stalledUntilMs = 0;
 
   constructor(inner: Registers, world: World, life: Life, locks: LockParameters) {
     this.#inner = inner;
@@ -80,23 +83,34 @@ export class UnreliableRegisters implements Registers {
 
   /** Other nodes remember that a lease has expired, so its register must never exist again. */
   async #apply(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
-    const { expiredLeases } = this.#world.backend;
-    const wasExpired = expiredLeases.has(key);
+    if (!key.startsWith(LEASE_PREFIX)) return this.#inner.change(key, change, options);
+    const { leases, onExpired } = this.#world.backend;
+    const lease = leases.get(key) ?? { owner: this.#life, isExpired: false };
+    const wasExpired = lease.isExpired;
+    leases.set(key, lease);
     const result = await this.#inner.change(key, change, options);
-    if (result.current === null && key.startsWith(LEASE_PREFIX)) expiredLeases.add(key);
-    else if (wasExpired) this.#world.fail(new Violation(`${this.#life.machine.name} has revived an expired lease`));
+    if (result.current !== null) {
+      if (wasExpired) this.#world.fail(new Violation(`${this.#life.machine.name} has revived an expired lease`));
+      return result;
+    }
+    lease.isExpired = true;
+    if ([...leases.values()].findLast(({ owner }) => owner === lease.owner) === lease) onExpired(lease.owner);
     return result;
   }
 
+  /** Some delays are followed by a stall of the whole node, as when its connection degrades and then fails. */
   async #delay(): Promise<void> {
-    if (!this.#strikes(1)) return;
-    const { random } = this.#world;
-    const delayMs = random.between(0, random.pick([0.1, 0.5, 1.5]) * random.pick(this.#locks.leasesMs));
+    const { random, nowMs } = this.#world;
+    const { backendDelays, leasesMs } = this.#locks;
+    const drawMs = (): number => random.between(0, random.pick([0.1, 0.5, 1.5]) * random.pick(leasesMs));
+    const delayMs = this.#strikes(1, backendDelays) ? drawMs() : this.#stalledUntilMs - nowMs;
+    if (delayMs <= 0) return;
     await new Promise<void>((resolve) => this.#life.env.setTimer(delayMs, resolve, true));
+    if (this.#strikes(1, backendDelays)) this.#stalledUntilMs = this.#world.nowMs + 2 * drawMs();
   }
 
-  #strikes(weight: number): boolean {
-    return !this.#world.backend.isHealed && this.#world.random.chance(weight * this.#locks.backendFaults);
+  #strikes(weight: number, share = this.#locks.backendFaults): boolean {
+    return !this.#world.backend.isHealed && this.#world.random.chance(weight * share);
   }
 
   #error(outcome: 'unknown' | 'not-applied'): Error {

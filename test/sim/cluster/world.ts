@@ -11,7 +11,7 @@ import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { BucketContext, QuorateOptions, System } from './system.ts';
-import { UnreliableRegisters, type BackendState } from './unreliable-registers.ts';
+import { BackendState, UnreliableRegisters } from './unreliable-registers.ts';
 
 export type { Site } from '../../../kv/testing/world.ts';
 
@@ -23,7 +23,7 @@ export class World extends SimulatedWorld {
   readonly parameters: Parameters;
   /** The machines that have lost their data directory. They must not bootstrap a second cluster. */
   readonly wiped: Set<Site> = new Set();
-  readonly backend: BackendState = { isHealed: false, expiredLeases: new Set() };
+  readonly backend: BackendState = new BackendState();
 
   constructor(system: System, seed: number, parameters: Parameters, print: ((line: string) => void) | null) {
     const { latencyMs, saveMs, locks } = parameters;
@@ -76,5 +76,6 @@ export class World extends SimulatedWorld {
 /** A holder on the slowest machine stops as late as it may, and the other machines expire its lease early. */
 function worstClock({ leasesMs, slowest }: LockParameters, place: number): Pick<Machine, 'rate' | 'lateMs'> {
   if (place !== slowest) return { rate: 1 + CLOCK_ERROR, lateMs: 0 };
-  return { rate: 1 - CLOCK_ERROR, lateMs: leaseTimes(leasesMs[place] as number).stopMs - 1 };
+  // Its timers fire on a grid that is almost the stop time wide, and a deadline falls just after a line of that grid.
+  return { rate: 1 - CLOCK_ERROR, lateMs: leaseTimes(leasesMs[place] as number).validMs / 10 };
 }
