@@ -168,7 +168,7 @@ test('a holder that is disconnected from one node and later from the other stays
         [n1, peer],
         [peer, n1],
       ] as const)
-        from.quorate.node.disconnect(to.quorate.node.name);
+        await from.quorate.node.disconnect(to.quorate.node.name);
       const rival = peer.run(() => Counter.start(2, { name }));
       const healed = simulated.advance(1000).then(() => simulated.heal());
       await Promise.all([assert.rejects(rival, { code: 'already_started', pid }), healed, simulated.advance(11_000)]);

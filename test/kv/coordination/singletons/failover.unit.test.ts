@@ -112,7 +112,7 @@ test('a call that never settles is logged once, and a busy singleton is not logg
     });
     await cluster.advance(60_000);
     assert.equal(log.all('singleton_stuck').length, 1);
-    assert.ok(log.has('singleton_stuck', { level: 'warn', name: '"slow"', process: String(pid), message: 'Infinity' }));
+    assert.ok(log.has('singleton_stuck', { level: 'warn', key: '"slow"', process: String(pid), message: 'Infinity' }));
   }));
 
 class Unready extends Where {
@@ -128,5 +128,5 @@ test('an init that never settles is logged once', () =>
     await Promise.all(cluster.nodes.map((node) => assert.rejects(node.run(start), { code: 'timeout' })));
     await cluster.advance(60_000);
     assert.equal(log.all('singleton_stuck').length, 1);
-    assert.ok(log.has('singleton_stuck', { level: 'warn', name: '"unready"', message: null }));
+    assert.ok(log.has('singleton_stuck', { level: 'warn', key: '"unready"', message: null }));
   }));

@@ -159,7 +159,7 @@ for (const [when, end] of Object.entries(ENDINGS)) {
       const first = await call();
       await end(cluster, name);
       assert.ok(!first.equals(await call()));
-      assert.equal(log.all('singleton_killed', { name: '"unending"' }).length, 1);
+      assert.equal(log.all('singleton_killed', { key: '"unending"' }).length, 1);
     }));
 }
 

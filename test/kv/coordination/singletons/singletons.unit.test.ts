@@ -97,7 +97,7 @@ test('casts that are dropped by a failed start or by waitingMax are logged once'
     ];
     for (const name of names) for (let i = 0; i < 20; i++) Counter.cast(name, 'increment');
   });
-  const linesOf = (key: string): LogEntry[] => cluster.logged.all('singleton_cast_lost', { name: `"${key}"` });
+  const linesOf = (key: string): LogEntry[] => cluster.logged.all('singleton_cast_lost', { key: `"${key}"` });
   await eventually(() => linesOf(failing).length > 0 && linesOf(slow).length > 0);
   assert.deepEqual([linesOf(failing).length, linesOf(slow).length], [1, 1]);
   assert.ok(cluster.logged.has('singleton_cast_lost', { detail: /not_today/ }));
