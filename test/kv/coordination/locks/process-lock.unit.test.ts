@@ -65,9 +65,8 @@ test('a call that overlaps a release by the same process ends up holding the loc
     const key = newKey();
     for (let i = 0; i < 20; i++) {
       const first = await Paxtor.lock(key);
-      const [, second] = await (i % 2 === 0
-        ? Promise.all([first.release(), Paxtor.lock(key)])
-        : Promise.all([null, Paxtor.lock(key), first.release()]));
+      const early = i % 2 === 0 ? Paxtor.lock(key) : null;
+      const [, second] = await Promise.all([first.release(), early ?? Paxtor.lock(key)]);
       assert.notEqual(second.state, 'released');
       assert.equal(await isFree(cluster, 2, key), false);
       await second.release();
@@ -189,7 +188,7 @@ async function serve(start: StartServer, handler: Handler): Promise<string[]> {
 }
 
 for (const [name, start] of Object.entries(SERVERS)) {
-  test(`${name}: a handler is refused the lock, while the process that listens can still reenter it`, () =>
+  test(`a handler is refused the lock, while the process that listens can reenter it: ${name}`, () =>
     on(1, async () => {
       const key = newKey();
       const first = await Paxtor.lock(key);
@@ -198,7 +197,7 @@ for (const [name, start] of Object.entries(SERVERS)) {
       assert.equal((await Paxtor.lock(key)).token, first.token);
     }));
 
-  test(`${name}: handlers exclude each other with withLock, or with a process of their own`, () =>
+  test(`handlers exclude each other with withLock, or with a process of their own: ${name}`, () =>
     on(1, async () => {
       const key = newKey();
       const increment = async (): Promise<string> => {

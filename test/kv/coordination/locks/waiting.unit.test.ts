@@ -60,7 +60,7 @@ const NESTED: Readonly<Record<string, () => Promise<unknown>>> = {
 };
 
 for (const [name, nest] of Object.entries(NESTED))
-  test(`${name} nested on its own key logs one warning with the call site`, () =>
+  test(`a request nested on its own key logs one warning with the call site: ${name}`, () =>
     simulate({}, async (cluster) => {
       await cluster.nodes[0].run(() => void nest().catch(() => undefined));
       await cluster.advance(120_000);
