@@ -1,6 +1,7 @@
 /** `Paxtor.lock`: a reentrant lock that belongs to a process and is released when the process exits. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
+import type { EventEmitter } from 'node:events';
 import { isTagged, type Self } from '../../../runtime/index.ts';
 import { currentSelf, describeValue, innerOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
@@ -27,9 +28,14 @@ const requestsOf: WeakMap<Self, Map<RegisterKey, SharedRequest>> = new WeakMap()
 
 /** An HTTP handler inherits the context of the process that called `listen`. This marks it as a handler. */
 const handlerOf = new AsyncLocalStorage<Self>();
-subscribe('http.server.request.start', () => {
+subscribe('http.server.request.start', (message) => {
   const self = currentSelf();
-  if (self !== undefined) handlerOf.enterWith(self);
+  if (self === undefined) return;
+  handlerOf.enterWith(self);
+  // On Node.js 24, the events of a body that arrives later run in the context of the connection, without the mark.
+  const { request } = message as { request: EventEmitter };
+  const emit = request.emit.bind(request);
+  request.emit = (event: string, ...args: unknown[]) => handlerOf.run(self, emit, event, ...args);
 });
 
 /** The exit reason of a process whose lock was lost. */
