@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { drawParameters } from './cluster/parameters.ts';
-import { loadSystem } from './cluster/system.ts';
-import { World } from './cluster/world.ts';
+import { loadSystem, type QuorateOptions } from './cluster/system.ts';
+import { World, type Site } from './cluster/world.ts';
 import { Random } from '../../kv/testing/random.ts';
 
 const SETTLED_MS = 30_000;
@@ -11,10 +11,16 @@ const SECONDS = 60;
 /** Looks at the cluster and its peers, sweeps of two buckets; and a sign of life from each of three others. */
 const WAKES_MAX = 7;
 
+class WithLocks extends World {
+  protected override optionsOf(site: Site): QuorateOptions {
+    return { ...super.optionsOf(site), locks: true };
+  }
+}
+
 test('an idle node wakes a few times a second, whether or not it votes', async () => {
   let events: string[] = [];
   const parameters = { ...drawParameters(new Random(1), { sizes: [3], surplus: [1, 1] }), netTicktimeMs: 5000 };
-  const world = new World(await loadSystem(), 1, parameters, (line) => void events.push(line));
+  const world = new WithLocks(await loadSystem(), 1, parameters, (line) => void events.push(line));
   for (const site of world.sites) world.clockwork.after(site.place, () => world.start(site));
   await world.run(SETTLED_MS);
   assert.equal(world.sites[0]?.quorate?.status?.nonVoters.length, 1);

@@ -12,10 +12,10 @@ const OWN_LEASE = 'coordination/leases/own-lease';
 const WATCHER = 'coordination/leases/lease-watcher';
 
 export const LOCK_CONTROLS: readonly ClusterControl[] = [
-  control('no-stop-time', 'a lease outlasts its deadline by the time that holders need to stop', 'locks/takeovers', [
+  control('no-margin', 'a lease outlasts its deadline by the clock error and the stop time', 'locks/takeovers', [
     'coordination/leases/times',
     'validMs: 0.88',
-    'validMs: 0.97',
+    'validMs: 1',
   ]),
   control(
     'wait-from-send',

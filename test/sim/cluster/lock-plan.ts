@@ -23,8 +23,9 @@ export interface LockParameters {
   readonly leasesMs: readonly number[];
   /** Every node always holds a lock of its own. Otherwise an idle lease would end and hide a stranded request. */
   readonly keepsLeases: boolean;
-  /** The machine with the slowest clock and the latest timers. */
+  /** The machine with the slowest clock, and whether its timers are late too. */
   readonly slowest: number;
+  readonly hasLateTimers: boolean;
   /** Shares of the requests. */
   readonly steals: number;
   readonly fenced: number;
@@ -85,6 +86,7 @@ export function drawLockParameters(
     leasesMs: Array.from({ length: machines }, () => commonMs ?? drawLease()),
     keepsLeases: random.chance(spec.isBackendUnreliable ? 0.8 : 0.3),
     slowest: random.below(machines),
+    hasLateTimers: random.chance(0.4),
     steals: random.pick([0, 0, 0, 0.1]),
     fenced: random.pick([0, 0, 0.3]),
     backendFaults: spec.isBackendUnreliable ? random.pick([0.03, 0.1, 0.3, ...(spec.hasRoles ? [0] : [])]) : 0,

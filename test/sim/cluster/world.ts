@@ -74,8 +74,11 @@ export class World extends SimulatedWorld {
 }
 
 /** A holder on the slowest machine stops as late as it may, and the other machines expire its lease early. */
-function worstClock({ leasesMs, slowest }: LockParameters, place: number): Pick<Machine, 'rate' | 'lateMs'> {
+function worstClock(
+  { leasesMs, slowest, hasLateTimers }: LockParameters,
+  place: number,
+): Pick<Machine, 'rate' | 'lateMs'> {
   if (place !== slowest) return { rate: 1 + CLOCK_ERROR, lateMs: 0 };
   // Its timers fire on a grid that is almost the stop time wide, and a deadline falls just after a line of that grid.
-  return { rate: 1 - CLOCK_ERROR, lateMs: leaseTimes(leasesMs[place] as number).validMs / 10 };
+  return { rate: 1 - CLOCK_ERROR, lateMs: hasLateTimers ? leaseTimes(leasesMs[place] as number).validMs / 10 : 0 };
 }
