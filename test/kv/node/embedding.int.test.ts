@@ -4,15 +4,26 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Bucket, Cluster, kv, PauseUntil, PaxosKV } from '../../../kv/index.ts';
+import { Bucket, Cluster, kv, leader, PauseUntil, PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import { resetDataDirectories } from '../../../kv/storage/data-directory.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
-import { Exit, hasCode, LocalNode, type Pid } from '../../../runtime/index.ts';
-import { Supervisor } from '../../../supervisors/index.ts';
+import { Exit, hasCode, LocalNode, type Pid, type Self } from '../../../runtime/index.ts';
+import {
+  GenServer,
+  Next,
+  Supervisor,
+  type Call,
+  type CallResult,
+  type ChildSpec,
+  type InitResult,
+} from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 
 const MINE = { bucket: 'Mine', noQuorum: 'retry', timeoutMs: 60_000 } as const;
+/** A takeover that waits for this lease to expire is too slow for `TAKEOVER`. */
+const LEASE_MS = 20_000;
+const TAKEOVER = { timeoutMs: 12_000 };
 const nameOf = (number: number): string => `n${number}@127.0.0.1`;
 
 interface Application {
@@ -20,14 +31,22 @@ interface Application {
   readonly dataDir: string;
   /** The codes that the node's logger has received. */
   readonly codes: readonly string[];
-  start(): Promise<Pid>;
+  /** `more` children start after the cluster service. */
+  start(...more: ChildSpec[]): Promise<Pid>;
   stop(supervisor: Pid): Promise<void>;
+}
+
+interface Setup {
+  readonly count: number;
+  readonly clusterSize?: number;
+  readonly threads: { threads?: number };
+  readonly leaseMs?: number;
 }
 
 /** Starts `count` nodes for a cluster of `clusterSize`, but not their supervisors. */
 async function createApplications(
   context: TestContext,
-  { count, clusterSize = count, threads }: { count: number; clusterSize?: number; threads: { threads?: number } },
+  { count, clusterSize = count, threads, leaseMs = LEASE_MS }: Setup,
 ): Promise<Application[]> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-embedded-'));
   const epmd = { port: await freePort() };
@@ -45,11 +64,11 @@ async function createApplications(
     const children = [
       Bucket.childSpec({ bucket: 'Mine' }),
       PauseUntil.childSpec(() => PaxosKV.waitForBucket('Mine')),
-      Cluster.childSpec({ clusterSize, founders, dataDir, replaceAfterMs: Infinity }),
+      Cluster.childSpec({ clusterSize, founders, dataDir, replaceAfterMs: Infinity, leaseMs }),
     ];
-    const start = (): Promise<Pid> =>
+    const start = (...more: ChildSpec[]): Promise<Pid> =>
       node.run(async (self) => {
-        const supervisor = await Supervisor.startLink({ strategy: 'oneForOne', children });
+        const supervisor = await Supervisor.startLink({ strategy: 'oneForOne', children: [...children, ...more] });
         self.unlink(supervisor);
         return supervisor;
       });
@@ -113,4 +132,115 @@ test('an embedded cluster service does not start on a data directory that is in 
     self.trapExit(true);
     await assert.rejects(Supervisor.startLink({ children }), ({ cause }: Error) => hasCode(cause, 'state_in_use'));
   });
+});
+
+class Locator extends GenServer<null, Call<'where', string>, never> {
+  override init(): InitResult<null> {
+    return Next.ok(null);
+  }
+
+  override handleCall(): CallResult<null, string> {
+    return Next.reply(this.self.node, null);
+  }
+}
+
+const SINGLETON = Paxtor.name('singleton', Locator);
+const GLOBAL = { global: 'name' };
+
+/** Takes a lock, a leadership, a singleton and a global name, and keeps them. Resolves to the lock's token. */
+function takeEverything({ node }: Application): Promise<number> {
+  const take = async (self: Self): Promise<number> => {
+    const { token } = await Paxtor.lock('lock', TAKEOVER);
+    const leadership = await leader.campaign('election', self.node, TAKEOVER);
+    leadership.hold.signal.addEventListener('abort', () => void leadership.resign());
+    assert.equal(await Locator.call(Paxtor.name('singleton', Locator, { placement: 'local' }), 'where'), self.node);
+    await Locator.start(undefined, { name: GLOBAL });
+    return token;
+  };
+  return new Promise((resolve, reject) =>
+    node.spawn((self) =>
+      take(self)
+        .then(resolve, reject)
+        .then(() => self.receive()),
+    ),
+  );
+}
+
+async function assertOwner({ node }: Application, owner: Application): Promise<void> {
+  await node.run(async () => {
+    assert.equal(await withLock('lock', { ifAvailable: true }, (hold) => hold), null);
+    assert.equal((await leader.current('election'))?.value, owner.node.name);
+    assert.equal(await Locator.call(SINGLETON, 'where'), owner.node.name);
+    assert.equal(await GenServer.call(GLOBAL, 'where'), owner.node.name);
+  });
+}
+
+for (const [label, threads] of Object.entries({ 'default threads': {}, 'threads: 0': { threads: 0 } })) {
+  test(`locks, leaders, singletons and global names move when an embedded tree stops (${label})`, async (context) => {
+    const all = await createApplications(context, { count: 3, threads });
+    const [n1, n2, n3] = all as [Application, Application, Application];
+    const [first, second] = await Promise.all([n1.start(), n2.start(), n3.start()]);
+    await Promise.all(all.map((app) => write(app, 1)));
+    const tokens = [await takeEverything(n1)];
+    await assertOwner(n3, n1);
+
+    await n1.stop(first);
+    await assert.rejects(
+      n1.node.run(() => withLock('lock', () => 1)),
+      { code: /^(?:stopped|no_bucket)$/ },
+    );
+    tokens.push(await takeEverything(n2));
+    await assertOwner(n3, n2);
+
+    await n1.start();
+    await write(n1, 2);
+    await assertOwner(n1, n2);
+    await n2.stop(second);
+    tokens.push(await takeEverything(n1));
+    await assertOwner(n3, n1);
+    assert.ok(tokens.every((token, i) => Number.isSafeInteger(token) && token > (tokens[i - 1] ?? 0)));
+  });
+
+  test(`a singleton and a global name can be children of an embedded tree (${label})`, async (context) => {
+    const [app] = (await createApplications(context, { count: 1, threads })) as [Application];
+    for (let run = 0; run < 2; run++) {
+      const supervisor = await app.start(
+        PauseUntil.childSpec(() => PaxosKV.waitForBucket('Paxtor')),
+        Paxtor.childSpec('singleton', Locator),
+        Locator.childSpec(undefined, { name: GLOBAL }),
+      );
+      await until(async () => (await app.node.run(() => Paxtor.lookup(SINGLETON))) !== undefined);
+      assert.equal(await app.node.run(() => GenServer.call(GLOBAL, 'where')), app.node.name);
+      await app.stop(supervisor);
+    }
+  });
+
+  test(`an embedded tree lets a function under a lock finish before it stops (${label})`, async (context) => {
+    const [app] = (await createApplications(context, { count: 1, threads })) as [Application];
+    const supervisor = await app.start();
+    let stopped: Promise<void> | undefined;
+    await app.node.run(() =>
+      withLock('lock', async ({ signal }) => {
+        stopped = app.stop(supervisor);
+        await until(() => signal.aborted);
+        await write(app, 7);
+      }),
+    );
+    await stopped;
+    await app.start();
+    assert.equal(await app.node.run(() => withLock('lock', TAKEOVER, () => kv.get('key', MINE))), 7);
+  });
+}
+
+test('a lock is lost with an embedded cluster service that was killed, and can be taken again', async (context) => {
+  const [app] = (await createApplications(context, { count: 1, threads: {}, leaseMs: 2000 })) as [Application];
+  await app.start();
+  const killService = (self: Self): Promise<void> =>
+    withLock('lock', ({ signal }) => {
+      self.exit(app.node.whereis(CLUSTER) as Pid, Exit.kill);
+      return until(() => signal.aborted);
+    });
+  await assert.rejects(app.node.run(killService), { code: 'lock_lost' });
+  await write(app, 1);
+  assert.equal(await app.node.run(() => withLock('lock', () => 'again')), 'again');
 });
