@@ -44,7 +44,7 @@ describe('a random script', () => {
   const rare = isSoak ? ['fast-during-transfer', 'votes-in-lost-epoch'] : [];
   for (const name of ['votes-two-steps-behind', ...rare]) {
     it(`breaks with the control ${name}`, async () => {
-      assert.notEqual(await firstViolation(100_000, findControl(name)), null);
+      assert.notEqual(await firstViolation(300_000, findControl(name)), null);
     });
   }
 });

@@ -32,7 +32,7 @@ test('a cluster that is bootstrapped again continues above the old versions', ()
 
 test('a force reset continues above the versions that only the lost members had', () =>
   withInside(async (cluster) => {
-    const [a, b, c] = await startThree(cluster, { replaceAfterMs: Infinity });
+    const [a, b, c] = await startThree(cluster, { replaceAfterMs: Infinity, leaseMs: 250 });
     cluster.pull(nameOf(1));
     const before = await createLate(b, 'key');
     await Promise.all([b, c].map((node) => cluster.crash(node)));
@@ -43,7 +43,7 @@ test('a force reset continues above the versions that only the lost members had'
 
 test('a memory cluster that restarts empty continues above the old versions', () =>
   withInside(async (cluster) => {
-    const alone = { clusterSize: 1, join: () => [], storage: 'memory' } as const;
+    const alone = { clusterSize: 1, join: () => [], storage: 'memory', leaseMs: 250 } as const;
     const first = await startReady(cluster, 1, alone);
     const [id, before] = [first.status?.cluster, await createLate(first, 'key')];
     await first.stop();

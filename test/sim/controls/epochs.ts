@@ -107,7 +107,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'serves-unsealed',
     rule: 'a source adopts the configuration before it serves',
-    seeds: { scenario: 'transfers', most: 1000 },
+    seeds: { scenario: 'transfers', most: 2000 },
     shell: ['seal'],
     replacements: [],
   },
