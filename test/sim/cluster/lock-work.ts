@@ -115,7 +115,13 @@ export class LockWork implements CallerContext {
       const pid = life && this.#residents.get(life);
       if (pid) quorate?.node.spawn((self) => self.exit(pid, system.Exit.kill));
     }
-    await until(() => sites.flatMap((site) => this.#describeLeaks(site)), SWEPT_MS);
+    let [leaks, checkedMs] = [[] as string[], -Infinity];
+    await until(() => {
+      // Reading the tables after every event would take a quarter of the run's time.
+      if (this.world.nowMs > checkedMs + RETRY_MS)
+        [leaks, checkedMs] = [sites.flatMap((site) => this.#describeLeaks(site)), this.world.nowMs];
+      return leaks;
+    }, SWEPT_MS);
   }
 
   /** No request remains, so an entry of a live lease is stranded. */

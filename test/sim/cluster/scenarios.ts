@@ -253,6 +253,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('locks/backend', 'registers answer late or with unknown outcomes, and hints are lost', {
     ...ONLY_LOCKS,
+    isLong: true,
     isSmall: true,
     sizes: [1, 3],
     surplus: [1, 2],
@@ -272,6 +273,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('locks/role-takeovers', 'the same for leaders, singletons, { global } names, cron and once', {
     ...ONLY_LOCKS,
+    isLong: true,
     sizes: [VOTERS],
     surplus: [0, 1],
     replaceAfterMs: [20_000],
