@@ -217,8 +217,9 @@ test('a list does not take part in writes that are under way', () =>
     };
     const writers = [n1, n2].map((node) => node.run(() => Promise.all(Array.from({ length: 10 }, flip))));
     const sinceMs = cluster.now.getTime();
-    for (let i = 0; i < 30; i++) await n3.run(() => PaxosKV.keys());
-    const eachMs = (cluster.now.getTime() - sinceMs) / 30;
+    // The mean of a few dozen lists varies by half from seed to seed.
+    for (let i = 0; i < 200; i++) await n3.run(() => PaxosKV.keys());
+    const eachMs = (cluster.now.getTime() - sinceMs) / 200;
     stop.abort();
     await Promise.all(writers);
     assert.ok(eachMs < 150, `${eachMs} ms`);
