@@ -9,7 +9,7 @@ import { lockKey, type AcquireMode, type LockKind } from '../service/queue.ts';
 import { hasFunctionHolds } from './function-holds.ts';
 import { LockHold, type Grant } from './hold.ts';
 
-export interface Acquisition extends Partial<Pick<LockRequest, 'permits' | 'mode' | 'isFenced' | 'data'>> {
+export interface Acquisition extends Partial<Pick<LockRequest, 'permits' | 'mode' | 'isFenced' | 'isNested' | 'data'>> {
   /** The public function, for error messages. */
   readonly operation: string;
   readonly kind: LockKind;
@@ -44,17 +44,8 @@ export function acquire(at: Scheduler, acquisition: Acquisition, limits: WaitLim
 }
 
 function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits): Promise<LockHold | null> {
-  const {
-    operation,
-    kind: lockKind,
-    name,
-    owner,
-    permits = 1,
-    mode = 'wait',
-    isFenced = false,
-    data = null,
-    onLost,
-  } = acquisition;
+  const { operation, kind: lockKind, name, owner, onLost } = acquisition;
+  const { permits = 1, mode = 'wait', isFenced = false, isNested = false, data = null } = acquisition;
   return new Promise((resolve, reject) => {
     const key = lockKey(operation, lockKind, name);
     if (limits.signal?.aborted === true)
@@ -83,7 +74,7 @@ function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits
         withdraw(coordinationError('lock_service_ended', outcomeOf(mode), {}));
     };
     const channel = client.open(
-      { kind: 'acquire', key, lockKind, owner: owner?.pid ?? null, permits, mode, isFenced, data },
+      { kind: 'acquire', key, lockKind, owner: owner?.pid ?? null, permits, mode, isFenced, isNested, data },
       onEvent,
     );
     const stopWaiting = limitWait(at.env, acquisition, limits, withdraw);

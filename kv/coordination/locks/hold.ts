@@ -2,8 +2,7 @@
 import type { Env } from '../../../runtime/index.ts';
 import { describeValue } from '../../../runtime/internal.ts';
 import type { OutcomeOfFailure, StoreError } from '../../errors.ts';
-import { fenceKey, type FenceOptions } from '../../keys/fence.ts';
-import type { HeldLock, HoldState } from '../../operations/holding.ts';
+import { fenceKey, type FenceOptions, type HeldLock, type HoldState } from '../../keys/fence.ts';
 import { asListener } from '../../server/as-listener.ts';
 import { coordinationError } from '../error-messages.ts';
 import type { Channel, ClientEvent } from '../service/client.ts';

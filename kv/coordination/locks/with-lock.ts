@@ -1,4 +1,5 @@
 /** `withLock` and `withLocks`: run a function while one or several locks are held. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import {
   abortWith,
   currentSelf,
@@ -9,9 +10,10 @@ import {
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
-import { StoreError } from '../../errors.ts';
+import { aborted, StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
 import { accepted, invalid } from '../../key.ts';
+import { STOPPING } from '../../server/cast.ts';
 import { refuseNoNode } from '../../server/scheduler.ts';
 import { within } from '../../server/waiting.ts';
 import { log } from '../log-messages.ts';
@@ -21,6 +23,9 @@ import { acquire, type Acquisition } from './acquire.ts';
 import { noteFunctionHold, warnIfStuck } from './function-holds.ts';
 import type { Hold, LockHold } from './hold.ts';
 import { readWithLockOptions, type WithLockOptions } from './options.ts';
+
+/** Marks functions that began during a graceful shutdown. It is unused before, as it slows promises on Node.js 20. */
+const lateWork = new AsyncLocalStorage<true>();
 
 /** `H` includes null if the lock was requested with `ifAvailable`. */
 export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
@@ -97,14 +102,20 @@ export async function runWithLocks<T>(
   fn: LockedFunction<T, readonly Hold[] | null>,
 ): Promise<T> {
   const keys = names.map((name) => lockKey(operation, kind, name));
-  const request = { operation, kind, ...readWithLockOptions(operation, options) };
+  const request = {
+    operation,
+    kind,
+    isNested: lateWork.getStore() === true,
+    ...readWithLockOptions(operation, options),
+  };
   const at = runningScheduler() ?? (await refuseNoNode());
-  const scope = new LockScope(at, options.signal);
+  const scope = new LockScope(at, options.signal, keys.length);
   try {
     const acquired = scope.acquireAll(request, keys, options.timeoutMs);
     for (const key of keys) warnIfStuck(at, key, acquired);
     const holds = await acquired;
-    if (holds !== null) return await scope.run(() => fn(holds));
+    if (holds !== null)
+      return await scope.run(() => (at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds)));
   } finally {
     await scope.release();
   }
@@ -116,18 +127,22 @@ class LockScope {
   readonly #at: Scheduler;
   readonly #holds = new KeyMap<LockHold>();
   readonly #cleanups: (() => void)[];
-  /** Ends the wait for further locks. */
-  readonly #waiting = new AbortController();
+  /** Ends the wait for the locks. It is null if only the caller's signal can do that, because it is expensive. */
+  readonly #waiting: AbortController | null;
+  readonly #signal: AbortSignal | undefined;
   #loss: StoreError | null = null;
   #onLoss: (() => void) | null = null;
 
-  constructor(at: Scheduler, signal: AbortSignal | undefined) {
+  constructor(at: Scheduler, signal: AbortSignal | undefined, lockCount: number) {
     this.#at = at;
     const caller = currentSelf();
     const process = caller && at.find(caller.pid);
     // A process that returns may leave work running. If it is killed, that work may never get its replies.
     const onExit = (): void => at.env.defer(() => process?.isCutShort === true && this.#onCallerKilled());
-    this.#cleanups = [abortWith(signal, this.#waiting), onAbort(process && caller.signal, onExit)];
+    this.#waiting = lockCount > 1 || process !== undefined ? new AbortController() : null;
+    this.#signal = this.#waiting?.signal ?? signal;
+    this.#cleanups =
+      this.#waiting === null ? [] : [abortWith(signal, this.#waiting), onAbort(process && caller.signal, onExit)];
   }
 
   async acquireAll(
@@ -138,7 +153,7 @@ class LockScope {
     const at = this.#at;
     const deadlineMs = at.env.now() + timeoutMs;
     for (const key of [...new Set(keys)].sort()) {
-      const limits = { signal: this.#waiting.signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
+      const limits = { signal: this.#signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
       const granted = acquire(at, { ...request, name: nameInKey(key), onLost: this.#lose }, limits);
       const hold = await granted.catch((error: unknown) => Promise.reject(this.#loss ?? (error as Error)));
       if (hold === null) return null;
@@ -180,13 +195,14 @@ class LockScope {
   readonly #lose = (error: StoreError, reason: LossReason): void => {
     this.#loss ??= error;
     for (const hold of this.#holds.values()) if (hold.state !== 'lost') hold.lose(reason, error);
-    this.#waiting.abort(error);
+    this.#waiting?.abort(error);
     this.#onLoss?.();
   };
 
   #onCallerKilled(): void {
     for (const hold of this.#holds.values()) hold.lose('holder_exited');
-    this.#waiting.abort();
+    this.#loss ??= aborted('not-applied');
+    this.#waiting?.abort();
   }
 
   #logLateFailure({ key }: Hold, error: unknown): void {

@@ -18,6 +18,8 @@ export interface LockRequest {
   readonly permits: number;
   readonly mode: AcquireMode;
   readonly isFenced: boolean;
+  /** It comes from a function that got its own lock during the graceful shutdown. */
+  readonly isNested: boolean;
   readonly data: unknown;
 }
 

@@ -70,6 +70,9 @@ interface Client {
   readonly subscriptions: Map<number, () => void>;
 }
 
+/** The phases after `running` are those of a graceful shutdown. */
+type Phase = 'running' | 'draining' | 'finishing' | 'closed';
+
 /** How long a graceful shutdown waits for functions that hold locks, and for singletons. */
 const DRAIN_MS = 5000;
 const DRAIN_SINGLETONS_MS = 20_000;
@@ -94,7 +97,7 @@ export class LockServer
   #leases!: LeaseWatcher;
   #table!: LockTable;
   #announced: LeaseId | null = null;
-  #phase: 'running' | 'draining' | 'closed' = 'running';
+  #phase: Phase = 'running';
   #sweep: TimerHandle | null = null;
 
   protected override begin({ registers, leaseMs, incarnation }: LockServerArgs): InitResult<null> {
@@ -310,31 +313,25 @@ export class LockServer
     }
   }
 
-  #refuses({ lockKind }: LockRequest): boolean {
-    return this.#phase === 'closed' || (this.#phase === 'draining' && ROLES.includes(lockKind));
+  #refuses({ lockKind, isNested }: LockRequest): boolean {
+    if (this.#phase === 'running') return false;
+    return this.#phase === 'closed' || ROLES.includes(lockKind) || (this.#phase === 'finishing' && !isNested);
   }
 
   /**
    * A graceful shutdown has two rounds. In the first, ordinary locks are still granted, because the work that is
-   * finishing may need them. The second lets the work finish that began during the first.
+   * finishing may need them. The second lets the work finish that began during the first, and grants only its locks.
    */
   async #drain(): Promise<void> {
     const notified = new Set<TrackedRequest>();
-    for (const phase of ['draining', 'closed'] as const) {
-      this.#phase = phase;
-      const requests = [...this.#table.requests()];
-      for (const request of requests)
-        if ((request.state === 'new' || request.state === 'waiting') && this.#refuses(request.spec))
-          this.#table.refuse(request, stoppingError(request.spec));
-      const held = requests.filter((request) => request.state === 'held' && !notified.has(request));
+    for (const phase of ['draining', 'finishing'] as const) {
+      const held = this.#enterPhase(phase).filter((request) => !notified.has(request));
       for (const request of held) request.notify({ kind: 'stopping' });
       for (const request of held) notified.add(request);
-      await this.#untilReleased(held, ({ owner, lockKind }) =>
-        lockKind === 'singleton' ? DRAIN_SINGLETONS_MS : owner === null ? DRAIN_MS : 0,
-      );
+      await this.#untilReleased(held);
     }
     // The remaining holders get their time to stop, and then one write frees all of their locks.
-    const remaining = [...this.#table.requests()].filter(({ state }) => state === 'held');
+    const remaining = this.#enterPhase('closed');
     for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
     if (remaining.length > 0) await pause(this.#at.env, this.#lease.times.stopMs, this.self.signal);
     const released = this.#lease.release();
@@ -343,12 +340,26 @@ export class LockServer
     this.#table.onLeaseLost();
   }
 
-  async #untilReleased(requests: readonly TrackedRequest[], timeoutOf: (spec: LockRequest) => number): Promise<void> {
+  /** Refuses the waiting requests that the phase does not admit, and returns the holds. */
+  #enterPhase(phase: Phase): TrackedRequest[] {
+    this.#phase = phase;
+    const requests = [...this.#table.requests()];
+    for (const request of requests)
+      if ((request.state === 'new' || request.state === 'waiting') && this.#refuses(request.spec))
+        this.#table.refuse(request, stoppingError(request.spec));
+    return requests.filter(({ state }) => state === 'held');
+  }
+
+  /** It does not wait for other processes than singletons, because they hold their locks until they exit. */
+  async #untilReleased(requests: readonly TrackedRequest[]): Promise<void> {
     const { env } = this.#at;
     const startedMs = env.now();
-    for (const request of requests)
-      while (request.state === 'held' && env.now() < startedMs + timeoutOf(request.spec) && !this.self.signal.aborted)
+    for (const request of requests) {
+      const { owner, lockKind } = request.spec;
+      const untilMs = startedMs + (lockKind === 'singleton' ? DRAIN_SINGLETONS_MS : owner === null ? DRAIN_MS : 0);
+      while (request.state === 'held' && env.now() < untilMs && !this.self.signal.aborted)
         await pause(env, DRAIN_POLL_MS);
+    }
   }
 }
 

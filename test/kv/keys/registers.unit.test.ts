@@ -238,7 +238,7 @@ for (const way of ways) {
 
 test('tokens grow with every change, also after the register was gone, and are the same for all', async () => {
   const key = newKey();
-  const tokens: string[] = [];
+  const tokens: number[] = [];
   for (let i = 0; i < 4; i++) {
     if (i === 2) await kv.delete(key);
     await on(1 + (i % 3), () => kv.set(key, i));
@@ -246,7 +246,10 @@ test('tokens grow with every change, also after the register was gone, and are t
     assert.ok(here.ok && there.ok && here.token === there.token);
     tokens.push(here.token);
   }
-  assert.deepEqual([...new Set(tokens)].sort(), tokens);
+  assert.deepEqual(
+    [...new Set(tokens)].sort((a, b) => a - b),
+    tokens,
+  );
   const once = newKey();
   const [first, second] = [await PaxosKV.put(once, 1), await on(2, () => PaxosKV.put(once, 2))];
   assert.ok(first.ok && second.ok && first.token === second.token);

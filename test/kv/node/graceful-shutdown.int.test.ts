@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { cron, leader, Paxtor, startQuorate, withLock, type StoreError } from '../../../kv/index.ts';
+import { leader, Paxtor, startQuorate, withLock, type StoreError } from '../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
 import { Tally, type Quirk } from '../../fixtures/tally.ts';
@@ -89,17 +89,17 @@ test('under steady traffic all work that is let in gets its second lock', () =>
     assert.equal(done, begun);
   }));
 
-test('uses of names and schedules that a stop cuts short have a code and an outcome of the store', async (t) => {
+test('lookups and queries that a stop cuts short have a code and an outcome of the store', async (t) => {
   const common = { cookie: 'secret', epmd: { port: await freePort() }, dataDir: null, logger: false } as const;
   const quorate = await startQuorate({ ...common, name: 'n1@127.0.0.1', clusterSize: 1, bootstrap: 'new' });
   t.after(() => quorate.stop());
   await quorate.ready();
   const { scheduler } = quorate.node;
   const spawn = t.mock.method(scheduler, 'spawn');
-  const uses = [cron.pause('job'), Paxtor.lookup(tally('slow'))];
+  const uses = [leader.current('office'), Paxtor.lookup(tally('slow'))];
   spawn.mock.restore();
   // as the stop does with a helper that is still there
   for (const { result } of spawn.mock.calls) scheduler.spawn((self) => self.exit(result as Pid, Exit.kill));
   const ends = await Promise.all(uses.map((use) => use.catch(({ code, outcome }: StoreError) => `${code} ${outcome}`)));
-  assert.deepEqual(ends, ['stopped unknown', 'stopped not-applied']);
+  assert.deepEqual(ends, ['stopped not-applied', 'stopped not-applied']);
 });
