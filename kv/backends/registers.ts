@@ -1,6 +1,6 @@
 /**
- * The interface between coordination and a backend: linearizable registers with versions. Locks, leaders, singletons and
- * cron need nothing else from a store. Every implementation passes the suite in test/kv/backends/contract.ts.
+ * The interface between coordination and a backend: linearizable registers with versions. Locks, leaders, singletons
+ * and cron need nothing else from a store. Every implementation passes the suite in test/kv/backends/contract.ts.
  */
 import { canonicalKey, nameAtom } from '../../runtime/internal.ts';
 import { accepted, decodeKey, encodeKey, invalid, VALUE_BYTES_MAX } from '../key.ts';

@@ -61,8 +61,8 @@ export class Admission {
   }
 
   /**
-   * Whether the operation may begin now. Otherwise `next` returns it later. An urgent operation never waits, and neither
-   * does one that `leads` the contenders for its key.
+   * Whether the operation may begin now. Otherwise `next` returns it later. An urgent operation never waits, and
+   * neither does one that `leads` the contenders for its key.
    */
   enter(operation: Operation, nowMs: number, leads = false): boolean {
     const isAdmitted = leads || operation.isUrgent || (this.#waiting.size === 0 && this.#hasRoom(operation, nowMs));

@@ -14,7 +14,9 @@ import { lockKey, type QueueEntry } from './service/queue.ts';
 export interface Leadership<T = unknown> {
   /** Its `signal` aborts when the leadership is lost. Its `token` is higher than those of all earlier leaders. */
   readonly hold: Hold;
-  /** Replaces the value that observers see. It waits for a quorum, and rejects with `lock_lost` after the leadership. */
+  /**
+   * Replaces the value that observers see. It waits for a quorum, and rejects with `lock_lost` after the leadership.
+   */
   proclaim(value: T): Promise<void>;
   /** Resolves when the next candidate may lead. It never rejects. */
   resign(): Promise<void>;

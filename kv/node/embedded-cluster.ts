@@ -1,6 +1,7 @@
 /**
- * The cluster service and the lock server under an application's supervisor. This process wraps them, because a graceful
- * shutdown has further steps: the release of locks, the handover of the vote, and the release of the data directory.
+ * The cluster service and the lock server under an application's supervisor. This process wraps them, because a
+ * graceful shutdown has further steps: the release of locks, the handover of the vote, and the release of the data
+ * directory.
  */
 import { Exit, isExit, type Pid } from '../../runtime/index.ts';
 import { innerOf, tuple2 } from '../../runtime/internal.ts';

@@ -1,4 +1,6 @@
-/** Describes this run of the node in its lease, and proves that the runs of other nodes have ended (PROTOCOL.md, 10.4). */
+/**
+ * Describes this run of the node in its lease, and proves that the runs of other nodes have ended (PROTOCOL.md, 10.4).
+ */
 import { readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { hostOf, isLoopback, nobodyOf, realEnv, type Scheduler } from '../../runtime/internal.ts';
@@ -22,7 +24,9 @@ const isDescription = object({
   osPid: isCount,
 });
 
-/** `leavesChildren`: work under the node's locks can outlive its OS process, so the end of that process proves nothing. */
+/**
+ * `leavesChildren`: work under the node's locks can outlive its OS process, so the end of that process proves nothing.
+ */
 export function incarnationAt(at: Scheduler, leavesChildren: boolean): Incarnation {
   const node = at.nodeName.name;
   const processTable = at.env === realEnv && isLoopback(hostOf(node)) ? describeProcessTable() : null;

@@ -36,8 +36,8 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   /** Buckets to start besides the default one, as names or with their storage. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
   /**
-   * With false, this node has no locks, leaders, singletons, cron jobs or `{ global }` names. Default: true. Use the same
-   * value on all voters.
+   * With false, this node has no locks, leaders, singletons, cron jobs or `{ global }` names. Default: true. Use the
+   * same value on all voters.
    */
   readonly locks?: boolean;
   /**

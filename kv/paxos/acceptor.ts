@@ -140,9 +140,9 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
 }
 
 /**
- * Versions are rounds, and must increase (3.18). A higher ballot is not enough for that: it may be of a later epoch with
- * a lower round, or of another proposer with the same round. A put never changes a fast cell, so two puts that collide
- * may share a round. Otherwise they would refuse each other, and both would have to start again.
+ * Versions are rounds, and must increase (3.18). A higher ballot is not enough for that: it may be of a later epoch
+ * with a lower round, or of another proposer with the same round. A put never changes a fast cell, so two puts that
+ * collide may share a round. Otherwise they would refuse each other, and both would have to start again.
  */
 function lowestRound({ acceptedAt, fast, floorBefore }: Entry, m: Prepare): number {
   return Math.max(floorBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));

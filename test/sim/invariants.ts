@@ -28,8 +28,8 @@ export function violationOf(error: unknown): string {
 }
 
 /**
- * Checks that every change of a key has a higher version than all changes before it (9.11). `chosen` is in ballot order.
- * Returns the violation, or null. A reset may have lost the earlier versions.
+ * Checks that every change of a key has a higher version than all changes before it (9.11). `chosen` is in ballot
+ * order. Returns the violation, or null. A reset may have lost the earlier versions.
  */
 export function findStaleVersion(
   chosen: readonly { readonly b: Ballot; readonly cell: Cell }[],

@@ -1,4 +1,6 @@
-/** Creates and renews the lease of this node for as long as the node holds or awaits a lock (PROTOCOL.md, 10.1, 10.2). */
+/**
+ * Creates and renews the lease of this node for as long as the node holds or awaits a lock (PROTOCOL.md, 10.1, 10.2).
+ */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { KEEP, type ChangeResult, type RegisterChange, type Registers } from '../../backends/registers.ts';
 import { asStoreError, StoreError } from '../../errors.ts';

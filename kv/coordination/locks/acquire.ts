@@ -46,6 +46,7 @@ export function acquire(at: Scheduler, acquisition: Acquisition, limits: WaitLim
 function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits): Promise<LockHold | null> {
   const { operation, kind: lockKind, name, owner, onLost } = acquisition;
   const { permits = 1, mode = 'wait', isFenced = false, isNested = false, data = null } = acquisition;
+  const { timeoutMs = Infinity } = limits;
   return new Promise((resolve, reject) => {
     const key = lockKey(operation, lockKind, name);
     if (limits.signal?.aborted === true)
@@ -74,7 +75,7 @@ function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits
         withdraw(coordinationError('lock_service_ended', outcomeOf(mode), {}));
     };
     const channel = client.open(
-      { kind: 'acquire', key, lockKind, owner: owner?.pid ?? null, permits, mode, isFenced, isNested, data },
+      { kind: 'acquire', key, lockKind, owner: owner?.pid ?? null, permits, mode, isFenced, isNested, data, timeoutMs },
       onEvent,
     );
     const stopWaiting = limitWait(at.env, acquisition, limits, withdraw);

@@ -31,7 +31,9 @@ export interface Hold extends HeldLock {
    * key, with `lock_lost` if this hold has ended, and otherwise as `kv.set` does.
    */
   fence(key: unknown, options?: FenceOptions): Promise<void>;
-  /** Resolves when the next caller may have the lock. It never rejects: without a quorum it waits for the lease to end. */
+  /**
+   * Resolves when the next caller may have the lock. It never rejects: without a quorum it waits for the lease to end.
+   */
   release(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -46,9 +46,9 @@ type CheckedOptions = Required<Omit<WebLockOptions, 'signal'>> & Pick<WebLockOpt
  * await locks.request('invoices', async () => sendInvoices());
  * ```
  *
- * Rejects as the specification says: with a TypeError, a `NotSupportedError`, the reason of `signal`, or an `AbortError`
- * as soon as the lock is lost. An `InvalidStateError` means that there is no node or no lock service. The `cause` is the
- * error of the store. Without a quorum the request waits.
+ * Rejects as the specification says: with a TypeError, a `NotSupportedError`, the reason of `signal`, or an
+ * `AbortError` as soon as the lock is lost. An `InvalidStateError` means that there is no node or no lock service. The
+ * `cause` is the error of the store. Without a quorum the request waits.
  */
 function request<T>(name: string, callback: WebLockCallback<T>): Promise<Awaited<T>>;
 function request<T>(name: string, options: WebLockOptions, callback: WebLockCallback<T>): Promise<Awaited<T>>;

@@ -39,7 +39,8 @@ export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
  * ```
  *
  * If the lock is lost, `signal` aborts and the call rejects with `lock_lost` when `fn` has ended, or after `leaseMs` at
- * the latest. An error that `fn` throws meanwhile is the `cause`. The lock is also lost if the calling process is killed.
+ * the latest. An error that `fn` throws meanwhile is the `cause`. The lock is also lost if the calling process is
+ * killed.
  *
  * With `timeout`, `aborted` and `stopped`, `fn` has not run. Without a quorum the call waits, but with `ifAvailable` or
  * `steal` it rejects with `no_quorum`.

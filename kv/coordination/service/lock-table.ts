@@ -63,6 +63,8 @@ class LocalQueue {
   /** A change ended as `unknown`. It can still take effect until a later change has written. */
   isUncertain = false;
   isScheduled = false;
+  /** How long the last change took. */
+  changeMs = 0;
 
   constructor(key: RegisterKey) {
     this.key = key;
@@ -300,9 +302,11 @@ export class LockTable {
     const leaving = batch.filter(({ state }) => state === 'leaving');
     const added = batch.filter(({ state }) => state === 'new');
     const updated = batch.filter(({ next }) => next !== null);
-    const change = queueChange(this.#updateOf(batch, lease), queue.isUncertain);
+    const change = queueChange(this.#updateOf(queue, batch, lease), queue.isUncertain);
     for (const request of added) request.isSent = true;
+    const startedMs = this.#env.now();
     const entries = await this.#refresh(queue, async () => (await this.#registers.change(queue.key, change)).current);
+    queue.changeMs = this.#env.now() - startedMs;
     queue.isUncertain = false;
     if (this.#lease.current() !== lease) return;
     const queued = new Set(entries.filter((entry) => entry.lease === lease).map(({ id }) => id));
@@ -318,12 +322,17 @@ export class LockTable {
     for (const request of refused) if (request.state === 'new') this.#finish(queue, request, { kind: 'unavailable' });
   }
 
-  #updateOf(batch: readonly TrackedRequest[], lease: LeaseId): QueueUpdate {
+  #updateOf({ changeMs }: LocalQueue, batch: readonly TrackedRequest[], lease: LeaseId): QueueUpdate {
     const staying = batch.filter(({ state }) => state !== 'leaving');
     const requests = new Map(
       staying.map((one) => [one.id, { entry: entryOf(one, lease), mode: one.state === 'new' ? one.spec.mode : null }]),
     );
-    return { lease, requests, statusOf: (id) => this.#leases.status(id), systemMs: this.#env.systemTime() };
+    const systemMs = this.#env.systemTime();
+    // A grant needs about three changes to arrive. A waiter keeps its place for most of its time in any case.
+    const isLate = ({ sinceMs, spec: { timeoutMs } }: TrackedRequest): boolean =>
+      sinceMs + timeoutMs - systemMs < Math.min(3 * changeMs, timeoutMs / 4);
+    const late = new Set(staying.filter(isLate).map(({ id }) => id));
+    return { lease, requests, late, statusOf: (id) => this.#leases.status(id), systemMs };
   }
 
   /** Runs an operation and takes its result as the view, unless a hint has brought a newer version meanwhile. */

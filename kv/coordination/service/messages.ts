@@ -21,6 +21,8 @@ export interface LockRequest {
   /** It comes from a function that got its own lock during the graceful shutdown. */
   readonly isNested: boolean;
   readonly data: unknown;
+  /** When the caller will stop waiting. The server does not enforce it. */
+  readonly timeoutMs: number;
 }
 
 /** Each of these opens a channel, on which the server sends events until the channel is closed. */

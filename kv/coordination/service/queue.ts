@@ -40,6 +40,11 @@ export interface QueueUpdate {
   readonly lease: LeaseId | null;
   /** Entries of `lease` that are not listed here are removed. `mode` is null for a request that was queued before. */
   readonly requests: ReadonlyMap<number, { readonly entry: QueueEntry; readonly mode: AcquireMode | null }>;
+  /**
+   * Requests whose callers are about to time out. Unless they are granted, they go to the end of the queue. Otherwise
+   * an overloaded lock would pass from one caller that has just given up to the next, and serve none.
+   */
+  readonly late?: ReadonlySet<number>;
   readonly statusOf: (lease: LeaseId) => LeaseStatus;
   readonly systemMs: number;
 }
@@ -91,7 +96,7 @@ export function isAbandoned({ isFenced, token }: QueueEntry, status: LeaseStatus
 }
 
 export function applyUpdate(before: readonly QueueEntry[], update: QueueUpdate): QueueEntry[] {
-  const { lease, requests, statusOf, systemMs } = update;
+  const { lease, requests, late, statusOf, systemMs } = update;
   const queued = new Set<number>();
   let queue = before.flatMap((entry) => {
     if (entry.lease !== lease) return isAbandoned(entry, statusOf(entry.lease)) ? [] : [entry];
@@ -100,6 +105,9 @@ export function applyUpdate(before: readonly QueueEntry[], update: QueueUpdate):
     queued.add(entry.id);
     return [equalTerms(entry.data, wanted.data) ? entry : { ...entry, data: wanted.data }];
   });
+  const isLate = (entry: QueueEntry): boolean =>
+    entry.lease === lease && entry.token === null && late?.has(entry.id) === true;
+  queue = [...queue.filter((entry) => !isLate(entry)), ...queue.filter(isLate)];
   for (const [id, { entry, mode }] of requests) {
     if (mode === null || queued.has(id)) continue;
     if (mode === 'wait') queue.push(entry);

@@ -1,4 +1,6 @@
-/** The node's lease as one thread knows it. The thread keeps the deadline itself, in case the lock server is blocked. */
+/**
+ * The node's lease as one thread knows it. The thread keeps the deadline itself, in case the lock server is blocked.
+ */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { Deadline, LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../leases/times.ts';
 import type { LeaseEvent, LossReason } from './messages.ts';
@@ -57,7 +59,9 @@ export class ThreadLease {
     this.#wake();
   }
 
-  /** If this thread was blocked, its timer runs before it has read the renewals that came meanwhile. So it waits again. */
+  /**
+   * If this thread was blocked, its timer runs before it has read the renewals that came meanwhile. So it waits again.
+   */
   #armTimer(): void {
     const env = this.#env;
     const waitAgain = (): void => {

@@ -1,6 +1,7 @@
 /**
- * The runner of a singleton: a process that holds the lock on the name, starts the singleton as its child, tells callers
- * the child's pid, and exits with it. It runs on the singleton's thread, so that it can end the singleton at once.
+ * The runner of a singleton: a process that holds the lock on the name, starts the singleton as its child, tells
+ * callers the child's pid, and exits with it. It runs on the singleton's thread, so that it can end the singleton at
+ * once.
  */
 import { Exit, isDown, isExit, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
 import {

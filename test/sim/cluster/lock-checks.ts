@@ -1,4 +1,6 @@
-/** The safety of locks and roles as their holders see it: mutual exclusion, tokens, and the promise of `remainingMs`. */
+/**
+ * The safety of locks and roles as their holders see it: mutual exclusion, tokens, and the promise of `remainingMs`.
+ */
 import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
 import type { Life } from '../../../kv/testing/life.ts';
 import { Violation } from '../invariants.ts';
