@@ -64,7 +64,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
   control(
     'releases-early',
     'a node that shuts down releases its lease after its holders have stopped',
-    'locks/takeovers',
+    'locks/backend',
     [
       'coordination/service/server',
       'const notified = new Set();',
