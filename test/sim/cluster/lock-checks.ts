@@ -103,6 +103,10 @@ export class LockChecks {
   #notePromise(holder: Tracked): void {
     const remainingMs = (holder.hold?.remainingMs() ?? 0) / holder.life.machine.rate;
     holder.promisedMs = Math.max(holder.promisedMs, this.#world.nowMs + remainingMs);
+    // Another node may have seen the last renewal at once, and may expire the lease one duration later.
+    const renewedMs = this.#world.backend.renewedMs.get(holder.life) ?? Infinity;
+    if (holder.promisedMs > renewedMs + (this.#locks.leasesMs[holder.life.machine.place] as number))
+      throw new Violation(`${describe(holder)} was promised more time than its lease has`);
   }
 
   /** Returns what is wrong about a new holder, given an earlier one. */

@@ -20,6 +20,8 @@ import type { World } from './world.ts';
 export class BackendState {
   isHealed = false;
   readonly leases: Map<string, { readonly owner: Life; isExpired: boolean }> = new Map();
+  /** When each node's last write of a lease took effect, at the latest. */
+  readonly renewedMs: WeakMap<Life, number> = new WeakMap();
   /** Gets the node whose newest lease has just been deleted. */
   onExpired: (owner: Life) => void = () => undefined;
 }
@@ -84,12 +86,13 @@ export class UnreliableRegisters implements Registers {
   /** Other nodes remember that a lease has expired, so its register must never exist again. */
   async #apply(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
     if (!key.startsWith(LEASE_PREFIX)) return this.#inner.change(key, change, options);
-    const { leases, onExpired } = this.#world.backend;
+    const { leases, renewedMs, onExpired } = this.#world.backend;
     const lease = leases.get(key) ?? { owner: this.#life, isExpired: false };
     const wasExpired = lease.isExpired;
     leases.set(key, lease);
     const result = await this.#inner.change(key, change, options);
     if (result.current !== null) {
+      if (result.isWritten) renewedMs.set(this.#life, this.#world.nowMs);
       if (wasExpired) this.#world.fail(new Violation(`${this.#life.machine.name} has revived an expired lease`));
       return result;
     }
