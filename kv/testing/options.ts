@@ -3,7 +3,10 @@ import { assertKnown, BadArgumentError, describeValue } from '../../runtime/inte
 import { assertQuorateOptions, type QuorateOptions } from '../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
 
-export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'storage'> {
+export interface TestClusterOptions extends Pick<
+  QuorateOptions,
+  'buckets' | 'clusterSize' | 'leaseMs' | 'locks' | 'storage'
+> {
   /** How many there are: `n1`, `n2`, ...; default 3. */
   readonly nodes?: number;
   /** Decides everything that is left to chance, as which message comes first. Default 1. */
@@ -22,7 +25,7 @@ export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'cl
 export interface CheckedOptions extends Pick<Required<TestClusterOptions>, 'nodes' | 'seed' | 'latencyMs' | 'program'> {
   readonly epochMs: number;
   /** For `startQuorate`. */
-  readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'storage'>;
+  readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'locks' | 'storage'>;
 }
 
 const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
@@ -34,6 +37,7 @@ const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
   buckets: true,
   clusterSize: true,
   leaseMs: true,
+  locks: true,
   storage: true,
 };
 /** The network counts them in six bits. */

@@ -26,14 +26,14 @@ for (const [when, beforeMs] of Object.entries({ 'set ahead': 0, 'set right again
     assert.deepEqual(await keysAfter(2 * HOUR_MS), ['later']);
   });
 
-test('the log of a holder names the clock', async (t) => {
+test('a step of the system clock beyond the lease counts as a pause, and is logged', async (t) => {
   const log: string[] = [];
-  const world = new SlowWorld(1, 1, 3, { logger: (_level, text) => log.push(text) });
+  const world = new SlowWorld(1, 1, 3, { logger: (_level, _text, { code }) => log.push(code) });
   t.after(() => world.end());
   await world.slowDownTo(1);
   world.sites[0]?.quorate?.node.spawn((self) => Paxtor.lock('job').then(() => self.receive()));
   await world.run(world.nowMs + 1000);
   for (const site of world.sites) site.skewMs += 5500;
   await world.run(world.nowMs + 1000);
-  assert.equal(log.filter((line) => /slept for 5\d+ ms, or its clock was set ahead/.test(line)).length, 1);
+  assert.equal(log.filter((code) => code === 'lease_lost').length, 1);
 });

@@ -103,7 +103,7 @@ export class LeaseWatcher {
       for await (const found of this.#registers.list(LEASE_PREFIX)) this.#observe(idOf(found.key), found);
     } catch (error) {
       asStoreError(error);
-      waitMs = 10 * RETRY_MS;
+      waitMs = RETRY_MS;
     }
     this.#env.setTimer(waitMs, () => this.#self.signal.aborted || void this.#discover(), true);
   }

@@ -82,7 +82,7 @@ export async function lookUpSingleton(self: Self, ref: SingletonRef): Promise<Pi
 }
 
 /** Resolves to the process that runs after the move. */
-export async function moveSingleton(self: Self, ref: SingletonRef): Promise<Pid> {
+export async function moveSingleton(self: Self, ref: SingletonRef, mayRepeat = true): Promise<Pid> {
   const at = innerOf(self).scheduler;
   const holder = await holderWithin(self, ref, at.env.now() + ref.timeoutMs);
   if (holder !== null) {
@@ -90,7 +90,9 @@ export async function moveSingleton(self: Self, ref: SingletonRef): Promise<Pid>
     await askOrNull(self, holder.pid, MOVE, ref.timeoutMs);
   }
   lookupsAt.get(at)?.delete(ref.lockKey);
-  return findSingleton(at, ref);
+  const pid = await findSingleton(at, ref);
+  // A standby on the same node may have been next in the queue. It is the last one after another move.
+  return mayRepeat && pid.node === holder?.pid.node ? moveSingleton(self, ref, false) : pid;
 }
 
 function isReachable(at: Scheduler, pid: Pid): boolean {

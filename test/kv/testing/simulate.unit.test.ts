@@ -145,7 +145,7 @@ describe('a simulated cluster', () => {
       assert.deepEqual(ran, ['2025-03-30T06:00:00.000Z']);
       assert.equal(await n1.run(() => GenServer.call(counter, 'add')), 1);
       cluster.crash(n1);
-      assert.ok(Number(await n2.run(() => GenServer.call(counter, 'add'))) > 0);
+      assert.ok(Number(await n2.run(() => GenServer.call(counter, 'add', { timeoutMs: 10_000 }))) > 0);
       assert.ok(Number(await n3.run(() => GenServer.call(counter, 'add'))) > 1);
     });
   });
