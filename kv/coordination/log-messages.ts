@@ -19,6 +19,7 @@ export interface CoordinationLogFields {
   lock_wait_stuck: { key: string; since: string; callSite: string };
   lock_function_failed: { key: string; detail: string };
   lock_holder_killed: { process: string };
+  once_stuck: { key: string; since: string };
   singleton_stuck: { key: string; process: string; since: string; message: string | null };
   singleton_killed: { key: string };
   singleton_cast_lost: { key: string; detail: string };
@@ -47,6 +48,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   lock_function_failed: warn((f) => `A function failed long after it had lost the lock on ${f.key}: ${f.detail}`),
   lock_holder_killed: error(
     (f) => `The isolated thread of ${f.process} was terminated, because it lost a lock while it was blocked.`,
+  ),
+  once_stuck: warn(
+    (f) =>
+      `The function of once(${f.key}) has been running on this node since ${f.since}, and all callers wait for it. Add a timeout to what it awaits, and do not nest it in itself.`,
   ),
   singleton_stuck: warn(
     (f) =>

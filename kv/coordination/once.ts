@@ -17,11 +17,13 @@ import { coordinationError } from './error-messages.ts';
 import type { Hold } from './locks/hold.ts';
 import { assertWait, type WaitForLock } from './locks/options.ts';
 import { runWithLocks } from './locks/with-lock.ts';
+import { log } from './log-messages.ts';
 import { retryUntilAvailable } from './retry.ts';
 import { registersAt } from './service/remote-registers.ts';
 
 /** The lock's signal aborted before the function was called, so the caller requests the lock again. */
 const NOT_STARTED = new Error('not started');
+const STUCK_MS = 30_000;
 
 /**
  * Runs `fn` once in the whole cluster, for example a migration, and resolves to its result on every node. Concurrent
@@ -72,7 +74,9 @@ export async function once<T>(
     if (stored !== null) return unbox(stored);
     if (hold.signal.aborted) throw NOT_STARTED;
     hasStarted = true;
-    result = { value: await storeResult(at, key, lockName, await fn(hold), finished.signal) };
+    result = {
+      value: await storeResult(at, key, lockName, await runReported(at, lockName, () => fn(hold)), finished.signal),
+    };
     return result.value;
   };
   try {
@@ -102,6 +106,17 @@ export async function once<T>(
     timer?.cancel();
     unlisten();
     finished.abort();
+  }
+}
+
+/** Every caller in the cluster waits for the function, so one that takes long is logged. */
+async function runReported<T>(at: Scheduler, name: unknown, fn: () => T | PromiseLike<T>): Promise<T> {
+  const since = new Date(at.env.systemTime()).toISOString();
+  const timer = at.env.setTimer(STUCK_MS, () => log(at, { code: 'once_stuck', key: describeValue(name), since }), true);
+  try {
+    return await fn();
+  } finally {
+    timer.cancel();
   }
 }
 

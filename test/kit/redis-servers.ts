@@ -62,7 +62,7 @@ export class RedisServerProgram {
     this.#settings = settings;
     this.#name = name;
     this.#folder = mkdtempSync(join(tmpdir(), 'quorate-redis-'));
-    test.after(() => rmSync(this.#folder, { recursive: true, force: true }));
+    test.after(() => rmSync(this.#folder, { recursive: true, force: true, maxRetries: 10 }));
   }
 
   static async start(
@@ -103,7 +103,7 @@ export class RedisServerProgram {
 
   /** What it had on its disk is gone. */
   loseFiles(): void {
-    rmSync(join(this.#folder, 'appendonlydir'), { recursive: true, force: true });
+    rmSync(join(this.#folder, 'appendonlydir'), { recursive: true, force: true, maxRetries: 10 });
   }
 }
 

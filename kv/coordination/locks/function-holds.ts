@@ -45,10 +45,10 @@ export function warnIfStuck(at: Scheduler, key: RegisterKey, request: Promise<un
   request.then(cancel, cancel);
 }
 
-/** The first stack frame in a file outside of this library. */
+/** The first stack frame outside of this library, which is the directory `kv` or, in the package, the file `kv.js`. */
 function callSiteOf({ stack = '' }: Error): string {
   const frames = stack.split('\n').slice(1);
-  const own = /[^\s(]*(?=[\\/]kv[\\/])/.exec(frames[0] ?? '')?.[0] ?? '';
-  const frame = frames.find((line) => /:\d+:\d+/.test(line) && !line.includes(`${own}/kv/`)) ?? frames.at(-1) ?? '';
+  const own = /[^\s(]*[\\/]kv(?=[\\/.])/.exec(frames[0] ?? '')?.[0] ?? '/kv/';
+  const frame = frames.find((line) => /:\d+:\d+/.test(line) && !line.includes(own)) ?? frames.at(-1) ?? '';
   return frame.trim().replace(/^at /, '');
 }

@@ -111,10 +111,11 @@ export async function runWithLocks<T>(
   };
   const at = runningScheduler() ?? (await refuseNoNode());
   const scope = new LockScope(at, options.signal, keys.length);
+  const acquired = scope.acquireAll(request, keys, options.timeoutMs);
+  for (const key of keys) warnIfStuck(at, key, acquired);
+  // A release without a quorum would delay the rejection beyond the caller's timeout.
+  const holds = await acquired.catch((error: unknown) => (void scope.release(), Promise.reject(error as Error)));
   try {
-    const acquired = scope.acquireAll(request, keys, options.timeoutMs);
-    for (const key of keys) warnIfStuck(at, key, acquired);
-    const holds = await acquired;
     if (holds !== null)
       return await scope.run(() => (at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds)));
   } finally {
@@ -178,7 +179,12 @@ class LockScope {
     if (loss === null && outcome !== null)
       return 'value' in outcome ? outcome.value : Promise.reject(outcome.error as Error);
     const [hold] = [...this.#holds.values()] as [LockHold];
-    outcome ??= await within(work, this.#at.env, hold.lease.times.leaseMs);
+    // During a graceful shutdown the function has already had its time.
+    outcome ??= await within(
+      work,
+      this.#at.env,
+      this.#at.whereis(STOPPING) === undefined ? hold.lease.times.leaseMs : 0,
+    );
     if (outcome === null) void work.then((late) => 'error' in late && this.#logLateFailure(hold, late.error));
     throw outcome !== null && 'error' in outcome ? withCause(loss as StoreError, outcome.error) : loss;
   }

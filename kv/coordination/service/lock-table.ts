@@ -3,7 +3,7 @@
  * flight. That operation carries all requests that have come or gone since the previous one, and is repeated until its
  * outcome is known.
  */
-import type { Env, Pid } from '../../../runtime/index.ts';
+import type { Env, Pid, TimerHandle } from '../../../runtime/index.ts';
 import { describeValue, equalTerms, Fifo, Line, onAbort } from '../../../runtime/internal.ts';
 import {
   nameInKey,
@@ -65,6 +65,8 @@ class LocalQueue {
   isScheduled = false;
   /** How long the last change took. */
   changeMs = 0;
+  backoffMs: number = POLL_MS_MIN;
+  pollTimer: TimerHandle | null = null;
 
   constructor(key: RegisterKey) {
     this.key = key;
@@ -75,8 +77,10 @@ class LocalQueue {
 export const QUEUED_MAX = 200;
 const OPERATIONS_MAX = 128;
 const RETRY_MS = 50;
-/** Hints may be lost, so up to `POLLED_MAX` queues are read again at this interval. */
+/** Hints may be lost, so queues are also polled. Waiters back off from `POLL_MS_MIN` after each change. */
+const POLL_MS_MIN = 50;
 const POLL_MS = 2000;
+/** With more queues than this, the interval grows, so that the rate of reads does not. */
 const POLLED_MAX = 64;
 const SETTLE_POLL_MS = 2;
 
@@ -88,7 +92,8 @@ export class LockTable {
   readonly #signal: AbortSignal;
   readonly #queues = new KeyMap<LocalQueue>();
   readonly #scheduled = new Fifo<LocalQueue>();
-  #polled: Iterator<LocalQueue, undefined> = this.#queues.values();
+  readonly #withWaiters = new Set<LocalQueue>();
+  #idleTimer: TimerHandle | null = null;
   #unsubscribe: (() => void) | null = null;
   #requestCount = 0;
   #lastId = 0;
@@ -102,7 +107,10 @@ export class LockTable {
     this.#lease = lease;
     this.#leases = leases;
     this.#signal = signal;
-    onAbort(signal, () => this.#unsubscribe?.());
+    onAbort(signal, () => {
+      this.#unsubscribe?.();
+      for (const { pollTimer } of this.#queues.values()) pollTimer?.cancel();
+    });
   }
 
   get hasRequests(): boolean {
@@ -216,10 +224,7 @@ export class LockTable {
     if (known !== undefined) return known;
     const queue = new LocalQueue(key);
     this.#queues.set(key, queue);
-    if (this.#unsubscribe === null) {
-      this.#unsubscribe = this.#registers.onChange(lockPrefix(), this.#onHint);
-      this.#env.setTimer(POLL_MS, this.#poll, true);
-    }
+    this.#unsubscribe ??= this.#registers.onChange(lockPrefix(), this.#onHint);
     return queue;
   }
 
@@ -235,19 +240,33 @@ export class LockTable {
     this.#schedule(queue);
   };
 
-  readonly #poll = (): void => {
-    if (this.#signal.aborted) return;
-    if (this.#queues.size === 0) {
+  /** The queue needs no operation now. It is dropped, or polled later. */
+  #rest(queue: LocalQueue): void {
+    const hasWaiters = [...queue.requests].some(({ state }) => state === 'waiting');
+    queue.isScheduled = false;
+    if (hasWaiters) this.#withWaiters.add(queue);
+    else this.#withWaiters.delete(queue);
+    queue.pollTimer?.cancel();
+    if (queue.requests.size + (queue.watchers?.size ?? 0) === 0) return this.#drop(queue);
+    const slowestMs = POLL_MS * Math.max(1, (hasWaiters ? this.#withWaiters : this.#queues).size / POLLED_MAX);
+    const poll = (): void => {
+      queue.backoffMs *= 2;
+      this.#markStale(queue);
+    };
+    queue.pollTimer = this.#env.setTimer(hasWaiters ? Math.min(queue.backoffMs, slowestMs) : slowestMs, poll, true);
+  }
+
+  /** The subscription outlasts the last queue for a while, because most locks are soon followed by another. */
+  #drop(queue: LocalQueue): void {
+    this.#queues.delete(queue.key);
+    const unsubscribeIfIdle = (): void => {
+      this.#idleTimer = null;
+      if (this.#queues.size > 0) return;
       this.#unsubscribe?.();
       this.#unsubscribe = null;
-      return;
-    }
-    for (let left = Math.min(POLLED_MAX, this.#queues.size); left > 0; left--) {
-      const queue = this.#polled.next().value ?? (this.#polled = this.#queues.values()).next().value;
-      if (queue !== undefined) this.#markStale(queue);
-    }
-    this.#env.setTimer(POLL_MS, this.#poll, true);
-  };
+    };
+    if (this.#queues.size === 0) this.#idleTimer ??= this.#env.setTimer(POLL_MS, unsubscribeIfIdle, true);
+  }
 
   #markStale(queue: LocalQueue): void {
     queue.hintedVersion = Infinity;
@@ -268,8 +287,7 @@ export class LockTable {
     for (let queue; !this.#signal.aborted && (queue = this.#scheduled.shift()) !== undefined;) {
       const operation = this.#nextOperation(queue);
       if (operation === null) {
-        queue.isScheduled = false;
-        if (queue.requests.size + (queue.watchers?.size ?? 0) === 0) this.#queues.delete(queue.key);
+        this.#rest(queue);
         continue;
       }
       const failure = await operation.then(() => null, asStoreError);
@@ -286,12 +304,13 @@ export class LockTable {
     this.#notifyWatchers(queue);
     const requests = [...queue.requests];
     const isWaiting = requests.some(({ state }) => state === 'waiting');
+    const isWatched = isWaiting || (queue.watchers?.size ?? 0) > 0;
+    // This comes first, or a steady stream of requests would keep a holder with an expired lease in the queue.
+    if (isWatched && this.#hasUnknownLeases(queue))
+      return this.#leases.resolve(queue.entries.map((entry) => entry.lease));
     const hasAbandoned = isWaiting && this.#hasAbandoned(queue.entries, lease);
     if (lease !== null && (hasAbandoned || requests.some(needsWrite)))
       return this.#write(queue, batchOf(requests), lease);
-    const isWatched = isWaiting || (queue.watchers?.size ?? 0) > 0;
-    if (isWatched && this.#hasUnknownLeases(queue))
-      return this.#leases.resolve(queue.entries.map((entry) => entry.lease));
     const isOfInterest = isWatched || requests.some(({ state }) => state === 'held');
     return isOfInterest && queue.hintedVersion > queue.version
       ? this.#refresh(queue, () => this.#registers.read(queue.key))
@@ -355,6 +374,7 @@ export class LockTable {
   }
 
   #setView(queue: LocalQueue, found: Versioned | null): void {
+    if (found?.version !== queue.version) queue.backoffMs = POLL_MS_MIN;
     queue.entries = readQueue(found);
     queue.version = found?.version ?? 0;
     this.#applyView(queue);

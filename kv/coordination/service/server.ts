@@ -151,6 +151,7 @@ export class LockServer
         break;
       case 'close':
         if (request !== undefined) this.#table.release(request);
+        client.requests.delete(id);
         client.subscriptions.get(id)?.();
         client.subscriptions.delete(id);
     }
@@ -217,8 +218,7 @@ export class LockServer
   #acquire(client: Client, cast: ServiceCast & { kind: 'acquire' }): void {
     const { id } = cast;
     const notify = (event: LockEvent): void => {
-      if (event.kind === 'unavailable' || event.kind === 'lost' || event.kind === 'released')
-        client.requests.delete(id);
+      if (event.kind === 'unavailable' || event.kind === 'released') client.requests.delete(id);
       this.#send(client, id, event);
       if (event.kind === 'lost') void this.#killIfBlocked(client.pid);
     };
@@ -328,13 +328,14 @@ export class LockServer
       const held = this.#enterPhase(phase).filter((request) => !notified.has(request));
       for (const request of held) request.notify({ kind: 'stopping' });
       for (const request of held) notified.add(request);
-      await this.#untilReleased(held);
+      await this.#untilReleased(held, drainMsOf);
     }
-    // The remaining holders get their time to stop, and then one write frees all of their locks.
     const remaining = this.#enterPhase('closed');
     for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
-    if (remaining.length > 0) await pause(this.#at.env, this.#lease.times.stopMs, this.self.signal);
-    const released = this.#lease.release();
+    // A thread closes a lost hold after its time to stop. A blocked thread still counts on the lease, which must run
+    // out.
+    await this.#untilReleased(remaining, () => 3 * this.#lease.times.stopMs);
+    const released = remaining.some(({ state }) => state === 'held') ? null : this.#lease.release();
     this.#lease.close();
     await released;
     this.#table.onLeaseLost();
@@ -350,17 +351,19 @@ export class LockServer
     return requests.filter(({ state }) => state === 'held');
   }
 
-  /** It does not wait for other processes than singletons, because they hold their locks until they exit. */
-  async #untilReleased(requests: readonly TrackedRequest[]): Promise<void> {
+  async #untilReleased(requests: readonly TrackedRequest[], timeoutOf: (spec: LockRequest) => number): Promise<void> {
     const { env } = this.#at;
     const startedMs = env.now();
-    for (const request of requests) {
-      const { owner, lockKind } = request.spec;
-      const untilMs = startedMs + (lockKind === 'singleton' ? DRAIN_SINGLETONS_MS : owner === null ? DRAIN_MS : 0);
-      while (request.state === 'held' && env.now() < untilMs && !this.self.signal.aborted)
+    for (const request of requests)
+      while (request.state === 'held' && env.now() < startedMs + timeoutOf(request.spec) && !this.self.signal.aborted)
         await pause(env, DRAIN_POLL_MS);
-    }
   }
+}
+
+/** Processes other than singletons hold their locks until they exit, so a shutdown does not wait for them. */
+function drainMsOf({ owner, lockKind }: LockRequest): number {
+  if (lockKind === 'singleton') return DRAIN_SINGLETONS_MS;
+  return owner === null ? DRAIN_MS : 0;
 }
 
 function stoppingError({ key }: LockRequest): StoreError {

@@ -205,6 +205,7 @@ const COORDINATION: Samples<CoordinationLogFields> = {
   lock_wait_stuck: [{ ...key, ...since, callSite: 'pay (orders.js:8:5)' }],
   lock_function_failed: [{ ...key, ...detail }],
   lock_holder_killed: [{ process }],
+  once_stuck: [{ ...key, ...since }],
   singleton_stuck: [null, '"add"'].map((message) => ({ ...key, ...since, process, message })),
   singleton_killed: [key],
   singleton_cast_lost: [{ ...key, ...detail }],

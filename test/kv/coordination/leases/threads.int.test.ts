@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { kv, locks, startQuorate, withLock, type Quorate } from '../../../../kv/index.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { kv, locks, Paxtor, startQuorate, withLock, type Quorate } from '../../../../kv/index.ts';
+import { drainLocks } from '../../../../kv/node/coordination.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { heapKept } from '../../../kit/heap.ts';
 import { freePort } from '../../../kit/ports.ts';
@@ -43,6 +45,28 @@ test('withLock resolves normally after the main thread was blocked for longer th
 
 test('without a system thread, the same blocked main thread loses the lock', (context) =>
   assert.rejects(blockUnderLock(context, { threads: 0 }), { code: 'lock_lost' }));
+
+test('a graceful stop does not pass on the lock of a holder whose thread is blocked', async (context) => {
+  const [n1, n2] = (await startNodes(context, { leaseMs: 4000 })) as [Quorate, Quorate];
+  await new Promise((resolve) =>
+    n1.node.spawn((self) =>
+      Paxtor.lock('key')
+        .then(resolve)
+        .then(() => self.receive()),
+    ),
+  );
+  const next = n2.node.run(() => withLock('key', () => Paxtor.query()));
+  await until(async () => (await n2.node.run(() => locks.query())).pending.length === 1);
+  const { scheduler } = n1.node;
+  // The request must leave this thread before the thread blocks.
+  const drained = drainLocks(scheduler);
+  await nextTurn();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2000);
+  const unblockedAtMs = Date.now();
+  await drained;
+  const [status] = await next;
+  assert.ok((status?.holders[0]?.sinceMs ?? 0) >= unblockedAtMs);
+});
 
 test('a lock is kept under a flood of writes and lock requests on real threads', async (context) => {
   const [n1] = (await startNodes(context, {})) as [Quorate];
