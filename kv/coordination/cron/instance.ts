@@ -12,7 +12,7 @@ import { coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { ignoreStoreError } from '../retry.ts';
 import { isServiceExpected } from '../service/client.ts';
-import { declareDead, describeExit, runJob, type Job } from './job.ts';
+import { declareDead, describeExit, runJob, type Job, type RunControl } from './job.ts';
 import {
   advance,
   applyPlan,
@@ -38,9 +38,8 @@ export interface InstanceSpec {
   readonly onRegistered: () => void;
 }
 
-interface LocalRun {
+interface LocalRun extends RunControl {
   readonly run: Run;
-  readonly abort: AbortController;
   /** The exit reason cannot tell whether the run recorded its outcome, because an exit signal can be `normal` too. */
   hasReturned: boolean;
 }
@@ -149,17 +148,24 @@ export class Instance {
 
   async #claim(): Promise<ScheduleRecord | null> {
     const claim = { runner: this.#self.pid, claim: ++this.#claims };
-    const record = await this.#register.update((before, nowMs) => advance(before, claim, nowMs));
+    const record = await this.#register.update((before, nowMs) =>
+      this.#isOutdated(before) ? before : advance(before, claim, nowMs),
+    );
     const run = record === null ? undefined : runOf(record, claim);
     if (run !== undefined && !this.#spec.stop.aborted && !this.#self.signal.aborted) this.#start(run);
     return record;
   }
 
+  /** After an outage, the record can show a job as running that has ended here. No tick has overlapped with it. */
+  #isOutdated(record: ScheduleRecord): boolean {
+    return [...this.#local.values()].some(({ run, isInJob }) => !isInJob && runOf(record, run)?.isPending === false);
+  }
+
   #start(run: Run): void {
     const { name, job } = this.#spec;
-    const local = { run, abort: new AbortController(), hasReturned: false };
+    const local = { run, abort: new AbortController(), isInJob: false, hasReturned: false };
     const body = async (self: Self): Promise<void> => {
-      await runJob(self, name, run, job, local.abort);
+      await runJob(self, name, run, job, local);
       local.hasReturned = !self.signal.aborted;
     };
     // The crash report of a job shows this name.

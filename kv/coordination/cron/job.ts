@@ -31,6 +31,13 @@ export interface ScheduledRun {
 
 export type Job = (run: ScheduledRun) => unknown;
 
+/** The state that a run shares with its instance. */
+export interface RunControl {
+  readonly abort: AbortController;
+  /** False before and after the call of the job, while the run only writes to the record. */
+  isInJob: boolean;
+}
+
 /** The outcome of a job that threw after its signal aborted, by the code of the signal's reason. */
 const ABORT_OUTCOMES: Readonly<Record<string, Outcome>> = { aborted: 'replaced', stopped: 'died', lock_lost: 'died' };
 /** The record contains the last 20 errors, and has to fit into a register. */
@@ -45,7 +52,8 @@ export function isInRunOf(name: string): boolean {
 }
 
 /** Runs a claimed tick and records its outcome. Rethrows the job's error, so that it is logged as a crash. */
-export async function runJob(self: Self, name: string, run: Run, job: Job, abort: AbortController): Promise<void> {
+export async function runJob(self: Self, name: string, run: Run, job: Job, control: RunControl): Promise<void> {
+  const { abort } = control;
   const at = innerOf(self).scheduler;
   const register = new ScheduleRegister(at, name, self.signal);
   const failures: unknown[] = [];
@@ -62,6 +70,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, abort
     const unlisten = onAbort(lock.signal, () => abort.abort(lock.signal.reason));
     const argument = { tick: run.id, plannedAt: new Date(run.plannedMs), attempt: run.attempt, signal, lock };
     setOutcome('died');
+    control.isInJob = true;
     try {
       await Promise.race([currentRun.run({ name, self }, job, argument), rejectAfterGrace(at.env, signal)]);
       setOutcome('done');
@@ -71,6 +80,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, abort
       if (outcome === 'failed') failures.push(reason ?? error);
       setOutcome(outcome, describeError(reason ?? error));
     } finally {
+      control.isInJob = false;
       timer?.cancel();
       unlisten();
     }

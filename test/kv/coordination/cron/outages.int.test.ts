@@ -70,7 +70,7 @@ test('a tick whose node is lost before the job starts runs on another node', () 
   }));
 
 test('an outage costs no tick, whenever it begins', () =>
-  simulate({ nodes: 3, latencyMs: [2, 10], seed: 1 }, async (cluster) => {
+  simulate({ nodes: 3, latencyMs: [2, 10], seed: 1, seeds: 4 }, async (cluster) => {
     const ticks: number[] = [];
     await cluster
       .node('n1')
