@@ -62,7 +62,11 @@ export class RedisServerProgram {
     this.#settings = settings;
     this.#name = name;
     this.#folder = mkdtempSync(join(tmpdir(), 'quorate-redis-'));
-    test.after(() => rmSync(this.#folder, { recursive: true, force: true, maxRetries: 10 }));
+    test.after(async () => {
+      // A running server would write new files while the directory is removed.
+      await this.kill();
+      rmSync(this.#folder, { recursive: true, force: true, maxRetries: 10 });
+    });
   }
 
   static async start(

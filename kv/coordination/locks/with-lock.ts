@@ -154,7 +154,8 @@ class LockScope {
   ): Promise<LockHold[] | null> {
     const at = this.#at;
     const deadlineMs = at.env.now() + timeoutMs;
-    for (const key of [...new Set(keys)].sort()) {
+    for (const key of keys.toSorted()) {
+      if (this.#holds.has(key)) continue;
       const limits = { signal: this.#signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
       const granted = acquire(at, { ...request, name: nameInKey(key), onLost: this.#lose }, limits);
       const hold = await granted.catch((error: unknown) => Promise.reject(this.#loss ?? (error as Error)));

@@ -54,7 +54,7 @@ async function createApplications(
   const all: Application[] = [];
   context.after(async () => {
     for (const { node } of all.toReversed()) await node.stop();
-    rmSync(directory, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
   });
   for (let number = 1; number <= count; number++) {
     const codes: string[] = [];
@@ -227,8 +227,9 @@ for (const [label, threads] of Object.entries({ 'default threads': {}, 'threads:
       }),
     );
     await stopped;
-    await app.start();
+    const restarted = await app.start();
     assert.equal(await app.node.run(() => withLock('lock', TAKEOVER, () => kv.get('key', MINE))), 7);
+    await app.stop(restarted);
   });
 }
 

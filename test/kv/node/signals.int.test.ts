@@ -121,7 +121,7 @@ test('the echo of a signal that the program handles once does not cut its stop s
 
 for (const [then, ended] of [
   ['process.exit(0)', /^0,works\nis told\nhas stopped\n$/],
-  ['undefined', /^1,works\nis told\nhas stopped\n.*this node stops/s],
+  ['undefined', /^1,works\nis told\nhas stopped\n.*code: 'stopped'/s],
 ] as const)
   test(`what a stop of the program's own aborts does not cut that short; then: ${then}`, async (t) => {
     const own = `process.once('SIGTERM', () => quorate.stop().then(() => (console.log('has stopped'), ${then})));

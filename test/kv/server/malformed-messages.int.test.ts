@@ -247,7 +247,14 @@ for (const supervisor of [Supervisor, Forwarding as typeof Supervisor])
       await node.run(() => Paxtor.name('pool', supervisor.childSpec({ children: [] })));
       const start = (children: readonly unknown[]): Promise<unknown> => {
         const job = { key: 'pool', module: '$startable', exported: supervisor.name, args: [{ children }] };
-        const request = { kind: 'start', ...job, shutdown: 'brutalKill', idleMs: null, isNext: false };
+        const request = {
+          kind: 'start',
+          ...job,
+          shutdown: 'brutalKill',
+          idleMs: null,
+          classId: null,
+          role: 'onDemand',
+        };
         return peer.run((self) => GenServer.call(tuple(NAMES_SERVER, node.nodeAtom), request, { self }));
       };
       assert.equal(await start([{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }]), null);
