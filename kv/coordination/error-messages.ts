@@ -21,10 +21,7 @@ export const COORDINATION_ERRORS = {
   ],
   node_stopping: ['stopped', 'This node is shutting down and does not grant <name>.'],
   lock_service_ended: ['stopped', 'The lock service of this node has ended.'],
-  no_lock_service: [
-    'no_bucket',
-    'This node has no lock service. It is shutting down, or it was started with locks: false.',
-  ],
+  no_lock_service: ['no_bucket', 'This node has no lock service. It has stopped, or it was started with locks: false.'],
   lock_service_timeout: [
     'timeout',
     'The lock service of this node did not answer within <timeoutMs> ms. See health().',

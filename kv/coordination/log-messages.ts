@@ -45,7 +45,9 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
     (f) =>
       `The request for the lock on ${f.key} at ${f.callSite} has been waiting since ${f.since} for a holder on the same thread. Locks are not reentrant: if the request is nested in that holder, pass the hold down instead.`,
   ),
-  lock_function_failed: warn((f) => `A function failed long after it had lost the lock on ${f.key}: ${f.detail}`),
+  lock_function_failed: warn(
+    (f) => `A function that had lost the lock on ${f.key} failed after withLock had rejected: ${f.detail}`,
+  ),
   lock_holder_killed: error(
     (f) => `The isolated thread of ${f.process} was terminated, because it lost a lock while it was blocked.`,
   ),
@@ -61,7 +63,7 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   singleton_cast_lost: error((f) => `Casts to the singleton ${f.key} were dropped: ${f.detail}`),
   cron_job_stuck: warn(
     (f) =>
-      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Set the option timeoutMs, and do not block the event loop.`,
+      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Unless that node was lost, set the option timeoutMs and do not block the event loop.`,
   ),
   cron_run_died: error(
     (f) => `The job of tick ${f.tick} did not finish, because ${f.runner} stopped, crashed or lost its lease.`,

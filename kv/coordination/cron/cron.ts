@@ -7,7 +7,7 @@ import { presentScheduler, refuseNoNode } from '../../server/scheduler.ts';
 import { coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
-import { isServiceExpected } from '../service/client.ts';
+import { isServiceExpected, noServiceError } from '../service/client.ts';
 import { registersAt } from '../service/remote-registers.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
@@ -44,7 +44,7 @@ function start(name: string, when: string | number | Date, job: Job, options: Sc
   if (typeof job !== 'function') throw invalidArgument('job', 'a function, as in cron(name, when, job)');
   const at = presentScheduler();
   const plan = readPlan(when, options, at.env.systemTime());
-  if (!isServiceExpected(at)) throw coordinationError('no_lock_service', 'not-applied', {});
+  if (!isServiceExpected(at)) throw noServiceError(at);
   const started = instances.get(at) ?? new Map<string, Started>();
   instances.set(at, started);
   if (started.has(name)) log(at, { code: 'cron_job_replaced', schedule: name });

@@ -4,9 +4,9 @@ import { innerOf, onAbort, refuseNextTurn, runProcess, type Scheduler } from '..
 import { CallError } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { noQuorum } from '../../errors.ts';
+import { noQuorum, type StoreError } from '../../errors.ts';
 import { standInName } from '../../server/bucket-names.ts';
-import { castTerm } from '../../server/cast.ts';
+import { castTerm, STOPPING } from '../../server/cast.ts';
 import { markInternal, sleepInProcess } from '../../server/processes.ts';
 import { isText, object } from '../../server/shape.ts';
 import { coordinationError } from '../error-messages.ts';
@@ -50,11 +50,19 @@ export function isServiceExpected(at: Scheduler): boolean {
   return (at.whereis(LOCK_SERVER) ?? at.whereis(standInName(LOCK_BUCKET))) !== undefined;
 }
 
-/** @throws `no_bucket` */
+export function noServiceError(at: Scheduler): StoreError {
+  return coordinationError(
+    at.whereis(STOPPING) === undefined ? 'no_lock_service' : 'lock_service_ended',
+    'not-applied',
+    {},
+  );
+}
+
+/** @throws `no_bucket`, or `stopped` during a shutdown. */
 export function clientAt(at: Scheduler): ServiceClient {
   let client = clients.get(at);
   if (client !== undefined) return client;
-  if (!isServiceExpected(at)) throw coordinationError('no_lock_service', 'not-applied', {});
+  if (!isServiceExpected(at)) throw noServiceError(at);
   clients.set(at, (client = new ServiceClient(at)));
   return client;
 }
@@ -145,9 +153,7 @@ export async function callService<C extends ServiceCall>(
   const outcome = call.kind === 'swap' ? 'unknown' : 'not-applied';
   const server = at.whereis(LOCK_SERVER);
   if (server === undefined) {
-    const error = isServiceExpected(at)
-      ? noQuorum(LOCK_BUCKET)
-      : coordinationError('no_lock_service', 'not-applied', {});
+    const error = isServiceExpected(at) ? noQuorum(LOCK_BUCKET) : noServiceError(at);
     return refuseNextTurn(at.env, error);
   }
   const ask = (self: Self): Promise<unknown> => callServer(self, server, call, timeoutMs + CALL_GRACE_MS);

@@ -164,7 +164,8 @@ export class LockServer
     const client = isPid(message.object) ? this.#clients.get(message.object.key) : undefined;
     if (client !== undefined) {
       this.#clients.delete(client.pid.key);
-      for (const request of client.requests.values()) this.#table.release(request);
+      // A thread that the shutdown has terminated can still be in a native call, so its holds end with the lease.
+      if (this.#phase !== 'closed') for (const request of client.requests.values()) this.#table.release(request);
       for (const end of client.subscriptions.values()) end();
     }
     return Next.noreply(null);
@@ -332,8 +333,7 @@ export class LockServer
     }
     const remaining = this.#enterPhase('closed');
     for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
-    // A thread closes a lost hold after its time to stop. A blocked thread still counts on the lease, which must run
-    // out.
+    // A thread closes a lost hold after its time to stop. If a thread is blocked, the lease must run out instead.
     await this.#untilReleased(remaining, () => 3 * this.#lease.times.stopMs);
     const released = remaining.some(({ state }) => state === 'held') ? null : this.#lease.release();
     this.#lease.close();

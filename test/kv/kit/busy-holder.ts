@@ -1,4 +1,5 @@
 /** Processes that run in their own threads. */
+import { spawnSync } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import type { Pid, Self } from '../../../runtime/index.ts';
@@ -14,13 +15,17 @@ export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<
   for (;;);
 }
 
+const WRITE_FOR_3_S = `for (const end = Date.now() + 3000; Date.now() < end;) fs.appendFileSync(process.argv[1], '.');`;
+
 /** The file grows for as long as the process runs. */
-export async function workUnderLock(self: Self, how: 'lock' | 'withLock', file: string): Promise<void> {
+export async function workUnderLock(self: Self, how: 'lock' | 'withLock' | 'native', file: string): Promise<void> {
   const work = (): never => {
     for (;;) appendFileSync(file, '.');
   };
   if (how === 'withLock') return withLock('job', work);
   await Paxtor.lock('job', { self });
+  // Terminating the thread does not interrupt a native call.
+  if (how === 'native') spawnSync(process.execPath, ['--eval', WRITE_FOR_3_S, file]);
   work();
 }
 

@@ -65,27 +65,28 @@ test('an isolated function in an endless loop is terminated when it loses its lo
     }),
   ));
 
-test('a node that shuts down releases a lock only after its isolated holder has been terminated', async (t) => {
-  const founders = ['n1@127.0.0.1'];
-  const options = {
-    cookie: 'secret',
-    clusterSize: 1,
-    founders,
-    dataDir: null,
-    bootstrap: 'new',
-    logger: false,
-  } as const;
-  const epmd = { port: await freePort() };
-  const member = await startQuorate({ ...options, epmd, name: 'n1@127.0.0.1' });
-  t.after(() => member.stop());
-  const client = await startQuorate({ ...options, epmd, name: 'n2@127.0.0.1' });
-  t.after(() => client.stop());
-  await client.ready();
-  const { size } = await client.node.run((self) => startWork(t, self, 'lock'));
-  const entered = member.node.run(() => withLock('job', size));
-  await client.stop();
-  assert.equal(await entered, size());
-});
+for (const how of ['lock', 'native'])
+  test(`a node that shuts down keeps a lock until its isolated holder has stopped (${how})`, async (t) => {
+    const founders = ['n1@127.0.0.1'];
+    const options = {
+      cookie: 'secret',
+      clusterSize: 1,
+      founders,
+      dataDir: null,
+      bootstrap: 'new',
+      logger: false,
+    } as const;
+    const epmd = { port: await freePort() };
+    const member = await startQuorate({ ...options, epmd, name: 'n1@127.0.0.1' });
+    t.after(() => member.stop());
+    const client = await startQuorate({ ...options, epmd, name: 'n2@127.0.0.1' });
+    t.after(() => client.stop());
+    await client.ready();
+    const { size } = await client.node.run((self) => startWork(t, self, how));
+    const entered = member.node.run(() => withLock('job', size));
+    await client.stop();
+    assert.equal(await entered, size());
+  });
 
 test('the thread of an isolated process that has used the store and a lock ends with the process', () =>
   withNode(async ({ node }) => {
