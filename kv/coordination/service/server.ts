@@ -164,8 +164,7 @@ export class LockServer
     const client = isPid(message.object) ? this.#clients.get(message.object.key) : undefined;
     if (client !== undefined) {
       this.#clients.delete(client.pid.key);
-      // A thread that the shutdown has terminated can still be in a native call, so its holds end with the lease.
-      if (this.#phase !== 'closed') for (const request of client.requests.values()) this.#table.release(request);
+      for (const request of client.requests.values()) this.#table.release(request);
       for (const end of client.subscriptions.values()) end();
     }
     return Next.noreply(null);
@@ -189,7 +188,7 @@ export class LockServer
     for (const client of this.#clients.values()) {
       const { size } = client.requests;
       for (const [id, { state }] of client.requests) if (state === 'gone') client.requests.delete(id);
-      if (client.requests.size < size) void this.#killIfBlocked(client.pid);
+      if (client.requests.size < size) void this.#killIfBlocked(client);
     }
   }
 
@@ -221,7 +220,7 @@ export class LockServer
     const notify = (event: LockEvent): void => {
       if (event.kind === 'unavailable' || event.kind === 'released') client.requests.delete(id);
       this.#send(client, id, event);
-      if (event.kind === 'lost') void this.#killIfBlocked(client.pid);
+      if (event.kind === 'lost') void this.#killIfBlocked(client);
     };
     if (this.#refuses(cast)) notify({ kind: 'failed', error: toSentError(stoppingError(cast)) });
     else client.requests.set(id, this.#table.acquire(cast, cast.owner ?? client.pid, notify));
@@ -238,7 +237,7 @@ export class LockServer
   }
 
   /** A blocked thread does not hear that it has lost a lock. Only the thread of an isolated process can be stopped. */
-  async #killIfBlocked(client: Pid): Promise<void> {
+  async #killIfBlocked({ pid: client, requests }: Client): Promise<void> {
     const at = this.#at;
     if (!at.outside.isIsolated(client)) return;
     const graceMs = this.#lease.times.stopMs / 2;
@@ -250,6 +249,8 @@ export class LockServer
       )) !== null
     )
       return;
+    // Termination does not interrupt a native call, so a shutdown leaves these holds to end with the lease.
+    if (this.#phase === 'closed') requests.clear();
     if (at.outside.isAlive(client)) at.outside.enforceKill(client, graceMs / 2);
     at.exit(nobodyOf(at), client, Exit.kill);
     log(at, { code: 'lock_holder_killed', process: client.toString() });

@@ -17,13 +17,21 @@ export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<
 
 const WRITE_FOR_3_S = `for (const end = Date.now() + 3000; Date.now() < end;) fs.appendFileSync(process.argv[1], '.');`;
 
-/** The file grows for as long as the process runs. */
-export async function workUnderLock(self: Self, how: 'lock' | 'withLock' | 'native', file: string): Promise<void> {
+/** The file grows for as long as the process is busy. */
+export async function workUnderLock(
+  self: Self,
+  how: 'lock' | 'withLock' | 'native' | 'idle',
+  file: string,
+): Promise<void> {
   const work = (): never => {
     for (;;) appendFileSync(file, '.');
   };
   if (how === 'withLock') return withLock('job', work);
   await Paxtor.lock('job', { self });
+  if (how === 'idle') {
+    appendFileSync(file, '.');
+    await self.receive();
+  }
   // Terminating the thread does not interrupt a native call.
   if (how === 'native') spawnSync(process.execPath, ['--eval', WRITE_FOR_3_S, file]);
   work();

@@ -72,7 +72,7 @@ export class RoleCallers {
   async reside(self: Self, life: Life): Promise<void> {
     const { Paxtor, Supervisor, cron } = this.#system;
     startListeners.set(life.env, (server, resource) => this.#onServerStarted(server, resource, life));
-    for (let key = 0; key < this.#context.locks.keys; key++) self.spawnLink(() => this.#observe(life, key));
+    for (let key = 0; key < this.#context.locks.keys; key++) self.spawnLink((own) => this.#observe(own, life, key));
     cron('ticker', TICK_MS, ({ tick, signal }) => this.#runTick(life, tick, signal), { signal: self.signal });
     await Supervisor.startLink({ children: [Paxtor.childSpec(STANDBY, this.#server.childSpec(STANDBY))] }, { self });
   }
@@ -154,9 +154,10 @@ export class RoleCallers {
     this.#context.checks.onHeld({ name, resource, life, hold, isActive: () => !self.signal.aborted });
   }
 
-  async #observe(life: Life, key: number): Promise<void> {
+  async #observe(self: Self, life: Life, key: number): Promise<void> {
     const observer: Observer = { life, key, last: null };
     this.#observers.add(observer);
+    self.signal.addEventListener('abort', () => this.#observers.delete(observer));
     let newest = { token: 0, proclaimed: 0 };
     for await (const current of this.#system.leader.observe<number[]>(key)) {
       this.counts.leaderEvents += 1;

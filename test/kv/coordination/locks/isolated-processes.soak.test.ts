@@ -65,23 +65,35 @@ test('an isolated function in an endless loop is terminated when it loses its lo
     }),
   ));
 
+async function startPair(t: TestContext): Promise<{ member: Quorate; client: Quorate }> {
+  const founders = ['n1@127.0.0.1'];
+  const options = {
+    cookie: 'secret',
+    clusterSize: 1,
+    founders,
+    dataDir: null,
+    bootstrap: 'new',
+    logger: false,
+  } as const;
+  const epmd = { port: await freePort() };
+  const member = await startQuorate({ ...options, epmd, name: 'n1@127.0.0.1' });
+  t.after(() => member.stop());
+  const client = await startQuorate({ ...options, epmd, name: 'n2@127.0.0.1' });
+  t.after(() => client.stop());
+  await client.ready();
+  return { member, client };
+}
+
+test('a node that shuts down passes on the lock of an idle isolated holder at once', async (t) => {
+  const { member, client } = await startPair(t);
+  await client.node.run((self) => startWork(t, self, 'idle'));
+  await client.stop();
+  assert.notEqual(await member.node.run(() => withLock('job', { ifAvailable: true }, (hold) => hold)), null);
+});
+
 for (const how of ['lock', 'native'])
   test(`a node that shuts down keeps a lock until its isolated holder has stopped (${how})`, async (t) => {
-    const founders = ['n1@127.0.0.1'];
-    const options = {
-      cookie: 'secret',
-      clusterSize: 1,
-      founders,
-      dataDir: null,
-      bootstrap: 'new',
-      logger: false,
-    } as const;
-    const epmd = { port: await freePort() };
-    const member = await startQuorate({ ...options, epmd, name: 'n1@127.0.0.1' });
-    t.after(() => member.stop());
-    const client = await startQuorate({ ...options, epmd, name: 'n2@127.0.0.1' });
-    t.after(() => client.stop());
-    await client.ready();
+    const { member, client } = await startPair(t);
     const { size } = await client.node.run((self) => startWork(t, self, how));
     const entered = member.node.run(() => withLock('job', size));
     await client.stop();
