@@ -1,10 +1,10 @@
 /** Requests a lock from the node's lock server, and waits for it until a timeout or an abort. */
 import type { Env, Self } from '../../../runtime/index.ts';
 import { describeValue, follower, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
-import type { OutcomeOfFailure, StoreError } from '../../errors.ts';
+import { noQuorum, type OutcomeOfFailure, type StoreError } from '../../errors.ts';
 import { coordinationError } from '../error-messages.ts';
 import { clientAt, type ClientEvent } from '../service/client.ts';
-import { fromSentError, LOCK_BUCKET, type LockRequest } from '../service/messages.ts';
+import { fromSentError, LOCK_BUCKET, LOCK_SERVER, type LockRequest } from '../service/messages.ts';
 import { lockKey, type AcquireMode, type LockKind } from '../service/queue.ts';
 import { hasFunctionHolds } from './function-holds.ts';
 import { LockHold, type Grant } from './hold.ts';
@@ -52,6 +52,7 @@ function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits
     if (limits.signal?.aborted === true)
       throw waitError('lock_wait_aborted', acquisition, 'not-applied', limits.signal);
     const client = clientAt(at);
+    if (mode !== 'wait' && at.whereis(LOCK_SERVER) === undefined) throw noQuorum(LOCK_BUCKET);
     let hold: LockHold | null = null;
     const withdraw = (error: StoreError | null): void => {
       stopWaiting();

@@ -113,7 +113,7 @@ test('the store waits for a folder that cannot be used just then, says so, and i
   assert.deepEqual([...new Set(seen)], [1, 'gap', 2]);
 });
 
-test('who wants a lock meanwhile waits for the store, as long as he said', async (t) => {
+test('a lock request waits for the store to restart, within its own limits', async (t) => {
   const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
   const a = await start(t, { preload });
   await loseThread(a);

@@ -179,9 +179,11 @@ test('nonsense for how it stands costs it no seat', { skip }, async (t) => {
 
 test('nonsense for its clock does not get into the others', { skip }, async (t) => {
   const it = await Spoilt.start(t);
+  const clocks = await Promise.all(it.clients.map((client) => client.hGet(hash, 'clock')));
+  const before = Math.max(...clocks.map(Number));
   await it.client(0).hSet(hash, 'clock', '9'.repeat(16));
   for (let i = 0; i < 5; i++) assert.equal(await kv.set(i, i, PATIENT), i);
-  assert.ok(Number(await it.client(1).hGet(hash, 'clock')) < 1e6);
+  assert.ok(Number(await it.client(1).hGet(hash, 'clock')) < before + 1e6);
 });
 
 for (const [what, spoil] of [
