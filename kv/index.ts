@@ -1,15 +1,6 @@
 /**
- * The store: keys that a cluster of nodes agrees on, with Paxos per key and no leader. Write-once keys (`PaxosKV`),
- * their versions (`Versions`), and registers that change (`Register`, `CASPaxos`).
- *
- * What is promised: a put answers what the cluster chose, which is the first value; everybody gets that same value
- * until a lifetime of the key ends; an erased key never comes back as it was; with q = floor(N/2) + 1 members connected
- * operations go on, with fewer they are refused, and never two answers. A change of a register is made once or not at
- * all, and nobody writes between what it saw and what it wrote. What is not: data survives only while a quorum of
- * members does, or their disks; `pid:`, `node:`, `key:` and `until:` end a key when a majority observed the end, a
- * little later than it was; nothing across keys.
- *
- * Voters keep the keys on disk, and `Cluster` adds, removes and replaces them. See docs/guarantees.md.
+ * `quorate`: the replicated key-value store, locks, leader election, cron jobs and singleton actors. docs/api.md lists
+ * the exports, and docs/guarantees.md describes their behavior under failure.
  */
 export type { ChangeFunction } from './operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
@@ -25,7 +16,6 @@ export type { BucketStatus, ClusterStatus, ConfigStatus, MemberStatus } from './
 export type { ClusterOptions } from './membership/options.ts';
 export type { RequestOptions } from './membership/ask.ts';
 export type { Condition } from './membership/log-messages.ts';
-export { resetDataDirectories } from './storage/data-directory.ts';
 export { defaultDataDir } from './storage/default-directory.ts';
 export type { ReplicaStatus, StatusResult } from './keys/instance-status.ts';
 export { StateError, StoreError } from './errors.ts';
@@ -51,15 +41,14 @@ export type { HealthListen } from './node/health-server.ts';
 export type { BucketMetrics, Metrics, PeerMetrics } from './node/metrics.ts';
 export { PauseUntil } from './node/pause-until.ts';
 export type { HeldLock, HoldState, UnderLock } from './operations/holding.ts';
-export { Leader } from './leader/leader.ts';
-export type { Leadership } from './leader/leader.ts';
-export type { Proclaimed } from './leader/proclaimed.ts';
-export type { Hold } from './locks/hold.ts';
-export type { LockQueryOptions, LockStatus, LockTicket } from './locks/list-locks.ts';
-export type { LockOptions, WaitForLock, WithLockOptions } from './locks/lock-options.ts';
-export type { LockedFunction } from './locks/with-locks.ts';
-export type { LockTimes } from './locks/times.ts';
-export { locks } from './locks/web-locks.ts';
+export { leader } from './coordination/leader.ts';
+export type { LeaderInfo, Leadership } from './coordination/leader.ts';
+export type { Hold } from './coordination/locks/hold.ts';
+export type { LockOptions, WaitForLock, WithLockOptions } from './coordination/locks/options.ts';
+export type { LockQueryOptions, LockRequestStatus, LockStatus } from './coordination/locks/query.ts';
+export { withLock, withLocks } from './coordination/locks/with-lock.ts';
+export type { LockedFunction } from './coordination/locks/with-lock.ts';
+export { locks } from './coordination/locks/web-locks.ts';
 export type {
   WebLock,
   WebLockCallback,
@@ -67,27 +56,24 @@ export type {
   WebLockMode,
   WebLockOptions,
   WebLocksSnapshot,
-} from './locks/web-locks.ts';
+} from './coordination/locks/web-locks.ts';
 export { PaxosKV } from './keys/paxos-kv.ts';
 export { Paxtor } from './paxtor.ts';
-export { Register } from './keys/register.ts';
+export { kv, type KvEntry } from './keys/kv.ts';
 export type { Failed, Found, GetResult, KeysResult, NotFound, PutResult, Refused } from './operations/results.ts';
 export type { ObserverPage } from './observe/observe.ts';
 export type { ObserveOptions } from './observe/options.ts';
-export { PaxosRoles } from './roles/index.ts';
-export type { Chosen, InstanceStatus, NotEnough, Phase1Result, Phase2Result } from './roles/roles.ts';
-export type { AcceptorAddress, ServedAcceptor } from './roles/servers.ts';
-export type { Job, ScheduledRun } from './schedule/job.ts';
-export { once } from './schedule/once.ts';
-export type { ScheduleOptions } from './schedule/options.ts';
-export type { Outcome as TickOutcome } from './schedule/record.ts';
-export { Schedule } from './schedule/schedule.ts';
-export type { Scheduled } from './schedule/schedule.ts';
-export type { PastTick, RunningTick, ScheduleStatus } from './schedule/status.ts';
-export type { StandingOptions } from './singletons/names.ts';
-export type { SingletonOptions } from './singletons/options.ts';
-export type { SingletonPlacement } from './singletons/placement.ts';
-export type { SingletonSpec } from './singletons/spec.ts';
+export type { Job, ScheduledRun } from './coordination/cron/job.ts';
+export { once } from './coordination/once.ts';
+export type { ScheduleOptions } from './coordination/cron/options.ts';
+export type { Outcome as TickOutcome } from './coordination/cron/record.ts';
+export { cron } from './coordination/cron/cron.ts';
+export type { Scheduled } from './coordination/cron/cron.ts';
+export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/status.ts';
+export type { SingletonChildOptions } from './coordination/singletons/names.ts';
+export type { SingletonOptions } from './coordination/singletons/options.ts';
+export type { SingletonPlacement } from './coordination/singletons/placement.ts';
+export type { SingletonSpec } from './coordination/singletons/spec.ts';
 export { Versions } from './keys/versions.ts';
 export type { Version } from './keys/versions.ts';
 export { waitForBucket } from './operations/wait-for-bucket.ts';

@@ -19,7 +19,7 @@ import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { readiness, tryCall } from './readiness.ts';
-import type { Selector } from './selector.ts';
+import type { Selector } from '../server/selector.ts';
 
 /** Of members that are no nodes: they are given more time for each question, and there may be several. */
 const FOREIGN_MS = 20_000;
@@ -76,9 +76,9 @@ interface Told {
 }
 
 /**
- * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values,
- * of their lifetimes only the queues of locks, and of their histories only the newest change. Where they differ on
- * whether a key is live that is settled; the rest may turn out otherwise. Null, and nothing more, without a quorum.
+ * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values
+ * and lifetimes, and with only the newest change of their histories. A disagreement on whether a key is live is
+ * settled; the rest may turn out otherwise. Without a quorum it yields null and ends.
  */
 export async function* streamCells(
   at: Scheduler,

@@ -1,5 +1,5 @@
 /** `quorate backup` and `quorate restore`. Both join the cluster as a non-voting node that runs all of its buckets. */
-import { realEnv } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
 import { openBackup, writeBackup, type BackupEntry } from '../backup/file.ts';
 import { readBucket, TIMEOUT_MS } from '../backup/read-store.ts';
 import { restoreBackup } from '../backup/restore.ts';
@@ -82,7 +82,7 @@ async function restore(command: BackupCommand): Promise<number> {
 async function runJob(command: BackupCommand, work: (job: Job) => Promise<Report>, total?: number): Promise<number> {
   const buckets: string[] = [];
   const stoppedBuckets: string[] = [];
-  const guest = await startGuest(command, undefined, async (asking) => {
+  const guest = await startGuest(command, async (asking) => {
     const status = await statusAt(asking);
     for (const { bucket, nodes } of status.buckets) (nodes.length === 0 ? stoppedBuckets : buckets).push(bucket);
     return buckets.map((bucket) => ({ bucket }));

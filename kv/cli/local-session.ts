@@ -3,15 +3,17 @@
  * process in which typed code runs.
  */
 import { join } from 'node:path';
-import { BLOCKED_HERE, createEpmd, logLine, tcpTransport } from '../../runtime/internal.ts';
+import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport } from '../../runtime/internal.ts';
 import * as runtime from '../../runtime/index.ts';
-import { hasCode, realEnv, type LocalNode } from '../../runtime/index.ts';
+import { hasCode, type LocalNode } from '../../runtime/index.ts';
+import * as erlang from '../../runtime/erlang/index.ts';
 import * as supervisors from '../../supervisors/index.ts';
-import * as kv from '../index.ts';
+import * as store from '../index.ts';
 import { checkClusterOptions } from '../membership/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
 import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
+import { PaxosRoles } from '../roles/index.ts';
 import { CommandError, exitOf } from './exit-codes.ts';
 import { givenCookie, keepCookie } from './cookie.ts';
 import { nodeDirectory, openDataDirectory, dataDirectory } from './local-state.ts';
@@ -54,11 +56,13 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
   if (variables.length > 0) log({ code: 'variables_ignored', variables });
   const shell = new ShellProcess(quorate.node, (reason) => log({ code: 'shell_restarted', reason }));
   await shell.start();
-  const { put, get, pid, keys } = kv.PaxosKV;
+  const { put, get, pid, keys } = store.PaxosKV;
   const bindings = {
     ...runtime,
+    ...erlang,
     ...supervisors,
-    ...kv,
+    ...store,
+    PaxosRoles,
     put,
     get,
     pid,
@@ -116,7 +120,7 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   node.off('unreachable', onUnreachable);
   if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
   // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
-  if ((await node.run(() => kv.Cluster.status())).cluster !== null) return;
+  if ((await node.run(() => store.Cluster.status())).cluster !== null) return;
   const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
   throw new CommandError(
     'wrongCookie',

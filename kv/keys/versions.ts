@@ -7,19 +7,20 @@
  * key)`: a version is announced there before it is written, so that no written one is unknown, and later announcements
  * say which are known to be written. A writer that ended in between leaves a hole, which `latest` skips.
  */
-import { describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
-import { copyTerm, isTagged, tuple, type Atom } from '../../runtime/index.ts';
+import { copyTerm, describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
+import { isTagged, tuple, type Atom } from '../../runtime/index.ts';
 import { CASPaxos, missedTurn } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
-import { decodeValue, encodeKey, encodeValue } from '../key.ts';
-import { accepted, registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } from '../operations/kv-options.ts';
+import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } from '../operations/kv-options.ts';
 import { liveCell } from '../operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
 import { plain } from '../operations/results.ts';
-import { presentScheduler, refuseNoNode, runRequest } from '../operations/run-request.ts';
+import { runRequest } from '../operations/run-request.ts';
+import { presentScheduler, refuseNoNode } from '../server/scheduler.ts';
 import { isCount, listOf, object, optional, type Shape } from '../server/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { Turn } from './turns.ts';
+import { Turn } from '../server/key-turns.ts';
 
 export interface Version<T = unknown> {
   readonly ver: number;
@@ -87,7 +88,7 @@ function encodedOf(of: string, value: unknown): string {
 }
 
 /**
- * The value of a version; null when it is not set. Rejects as `Register.get` does.
+ * The value of a version; null when it is not set. Rejects as `kv.get` does.
  *
  * ```ts
  * const first = await Versions.get('log', 1);
@@ -122,7 +123,7 @@ async function append<T>(key: unknown, value: T, options: RegisterOptions = {}):
 
 /**
  * The highest version that is set, with its value; null when there is none. It is no lower than any that was set, or
- * given by `latest`, before the call; of those that are set during the call it may be any. Rejects as `Register.get`
+ * given by `latest`, before the call; of those that are set during the call it may be any. Rejects as `kv.get`
  * does.
  *
  * ```ts

@@ -1,6 +1,6 @@
 /** What the cluster services of different nodes send each other, and its form on the wire. */
-import { isPid, isTuple, tuple, WireError, type Pid } from '../../runtime/index.ts';
-import { nameAtom, textOf } from '../../runtime/internal.ts';
+import { isPid, isTuple, tuple, type Pid } from '../../runtime/index.ts';
+import { nameAtom, textOf, WireError } from '../../runtime/internal.ts';
 import { isName } from '../key.ts';
 import type { Ballot, Config, Member, NodeName } from '../paxos/messages.ts';
 import { quorumSize, VOTERS_MAX } from '../paxos/quorum.ts';
@@ -8,9 +8,10 @@ import type { Progress } from '../paxos/transfer.ts';
 import { exactly, isCount, isFlag, isText, listOf, object, orNull, union, type Shape } from '../server/shape.ts';
 import { malformed } from '../storage/fields.ts';
 import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
+import { FIRST_ROUND_MAX } from './config.ts';
 
 /** The version of all messages of the store. Nodes with different versions refuse each other. */
-export const PROTOCOL_VERSION = 7;
+export const PROTOCOL_VERSION = 8;
 
 /** Why a node cannot use its tables. With `damaged` it can still vote on configurations, and start over. */
 export interface Trouble {
@@ -104,6 +105,7 @@ const CONFIG_FIELDS = {
   members: listOf(isMember, VOTERS_MAX),
   syncEpoch: isCount,
   resetEpoch: isCount,
+  firstRound: (value: unknown) => isCount(value) && value <= FIRST_ROUND_MAX,
 };
 const hasConfigFields = object(CONFIG_FIELDS);
 

@@ -20,7 +20,7 @@ export const NODE_ERRORS = {
   ],
   reserved_bucket: [
     'badarg',
-    "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option; a schedule can set keptIn.",
+    "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option.",
   ],
   duplicate_bucket: ['badarg', 'startQuorate: buckets lists <bucket> twice.'],
   incomplete_tls_variables: ['badarg', 'QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA must be set together.'],
@@ -38,9 +38,6 @@ export const NODE_ERRORS = {
   ready_timeout: ['timeout', '<node> was not ready in time: <why>'],
   invalid_ready_option: ['invalid_value', 'ready: <path>: <why>'],
   node_stopped: ['stopped', '<operation>: <node> was stopped.'],
-
-  // Requests to the cluster
-  global_name_failed: ['unknown', 'Cannot <operation> the name { global: <name> }: <why>'],
 
   // Backup and restore
   backup_file_unusable: ['backup_unusable', 'Cannot use the backup file <path>: <why>'],

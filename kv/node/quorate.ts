@@ -11,7 +11,7 @@
  */
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
-import { LocalNode, realEnv, type Env } from '../../runtime/index.ts';
+import { LocalNode, type Env } from '../../runtime/index.ts';
 import {
   assertKnown,
   assertNodeOptions,
@@ -21,17 +21,15 @@ import {
   knownEvent,
   logChannel,
   logLine,
+  realEnv,
   reserveNames,
   runProcess,
   subscribeToLog,
   tellListeners,
   writeLog,
 } from '../../runtime/internal.ts';
-import { PaxosKV } from '../keys/paxos-kv.ts';
-import { Register } from '../keys/register.ts';
-import { Versions } from '../keys/versions.ts';
-import { leaveWaiting } from '../locks/lock-client.ts';
-import { LOCK_BUCKET } from '../locks/messages.ts';
+import { leaveWaiting } from '../coordination/locks/acquire.ts';
+import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { checkClusterOptions } from '../membership/options.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { Observatory } from '../observe/observatory.ts';
@@ -40,14 +38,12 @@ import type { ObserveOptions } from '../observe/options.ts';
 import { ANCHOR, runAnchor } from '../operations/anchor.ts';
 import type { WaitOptions } from '../operations/kv-options.ts';
 import { asListener } from '../server/as-listener.ts';
-import { startNamesServer } from '../singletons/names-server.ts';
-import { boundTo, startCaller } from './bound.ts';
-import type { TreeOptions } from './cluster-tree.ts';
+import { hasLocks, type TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
+import { GLOBAL_NAMES_ENTRY, readLeaseMs, startNames } from './coordination.ts';
 import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
 import { explainForeign, startForeign } from './foreign-buckets.ts';
-import { GLOBAL_NAMES_ENTRY, installGlobalNames, removeGlobalNames } from './global-names.ts';
 import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
@@ -56,7 +52,6 @@ import { Meter, type Metrics, type Reader } from './metrics.ts';
 import {
   assertQuorateOptions,
   bucketsByStorage,
-  lockTimes,
   loggerOf,
   nodeBuckets,
   nodeStorage,
@@ -73,13 +68,6 @@ import { StoreKeeper } from './store-keeper.ts';
 
 export interface Quorate {
   readonly node: LocalNode;
-  /**
-   * The store's functions bound to this node, for applications that run several nodes. With one node, the imported
-   * functions do the same. Locks, singletons and schedules use the node in whose `node.run` they are called.
-   */
-  readonly kv: typeof PaxosKV;
-  readonly registers: typeof Register;
-  readonly versions: typeof Versions;
   /** The cluster as this node currently sees it. */
   readonly status: ClusterStatus | null;
   /** @throws `badarg` for an unknown event */
@@ -155,8 +143,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     bootstrap,
     replaceAfterMs,
     buckets = [],
-    globalNames = true,
-    locks,
+    locks = true,
+    leaseMs,
     health,
     stopOnSignals: isStoppedBySignals = true,
     ...more
@@ -166,8 +154,8 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   const looksUp = isDiscovery(join);
   const given = { clusterSize, founders, bootstrap, replaceAfterMs, dataDir, join: looksUp ? undefined : join };
   const checked = checkClusterOptions(options.name, given, looksUp);
-  const { own, foreign } = nodeBuckets(globalNames || locks !== false ? [LOCK_BUCKET, ...buckets] : buckets);
-  const tree = { options: checked, buckets: own, storage, locks: lockTimes(locks) };
+  const { own, foreign } = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
+  const tree = { options: checked, buckets: own, storage, leaseMs: readLeaseMs('startQuorate', leaseMs) };
   const finder = looksUp ? finderOf(options.name, join) : null;
   assertNodeOptions(nodeOptions, 'startQuorate');
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
@@ -183,7 +171,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
   try {
     if (health !== undefined) probes = await serveHealth(health, probed);
     // A thread never reloads a module that failed to load. A failed preload replaces the thread instead.
-    const preload = [...(globalNames ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
+    const preload = [...(locks ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
@@ -203,13 +191,9 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
 class RunningQuorate implements Quorate {
   readonly node: LocalNode;
   status: ClusterStatus | null = null;
-  kv: typeof PaxosKV = PaxosKV;
-  registers: typeof Register = Register;
-  versions: typeof Versions = Versions;
   readonly #tree: TreeOptions;
   readonly #foreign: readonly NodeBucket[];
   readonly #events = new EventEmitter<ClusterEvents>();
-  readonly #hasGlobalNames: boolean;
   readonly #env: Env | undefined;
   readonly #finder: Finder | null;
   readonly #observatory: Observatory;
@@ -230,12 +214,11 @@ class RunningQuorate implements Quorate {
     probes: Server | null,
     finder: Finder | null,
   ) {
-    const { env, globalNames = true } = options;
+    const { env } = options;
     this.node = node;
     this.#stopping = new Stopping(node);
     this.#tree = tree;
     this.#foreign = foreign;
-    this.#hasGlobalNames = globalNames;
     this.#env = env;
     this.#store = new StoreKeeper(node, tree, this.#log);
     this.#finder = finder;
@@ -265,7 +248,6 @@ class RunningQuorate implements Quorate {
   }
 
   async start(): Promise<void> {
-    if (this.#hasGlobalNames) installGlobalNames();
     const follower = this.node.spawn((self) => followCluster(self, this.#events));
     this.node.spawn(runAnchor, { name: ANCHOR });
     if (this.#finder !== null) this.#look(this.#finder);
@@ -273,12 +255,8 @@ class RunningQuorate implements Quorate {
     // Wakes the follower before its next poll.
     this.node.send(follower, null);
     for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
-    if (this.#tree.locks !== null) await runProcess(this.node.scheduler, (self) => startNamesServer(self));
+    if (hasLocks(this.#tree)) await startNames(this.node.scheduler);
     await this.#observatory.start(() => this.#meter.threads());
-    const caller = await startCaller(this.node);
-    this.kv = boundTo(caller, PaxosKV);
-    this.registers = boundTo(caller, Register);
-    this.versions = boundTo(caller, Versions);
   }
 
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this {
@@ -400,7 +378,6 @@ class RunningQuorate implements Quorate {
     await this.#observatory.stop();
     await this.#store.stop();
     await this.node.stop();
-    if (this.#hasGlobalNames) removeGlobalNames();
     this.#events.removeAllListeners();
   }
 }

@@ -10,8 +10,8 @@
  * - A `watch` asks the shell to monitor what the cell is bound to, and to report the end with `observe`
  *   (lifetimes.ts). Something that has ended already is reported at once.
  */
-import { isLower, isZero, maxBallot, sameBallot, ZERO } from './ballot.ts';
-import { hasLife, NOTHING_HELD } from './change.ts';
+import { isLower, isZero, maxBallot, maxFloor, sameBallot, ZERO } from './ballot.ts';
+import { NOTHING_HELD } from './change.ts';
 import { PlainEntries, type Entries } from './entries.ts';
 import type {
   Accept,
@@ -24,7 +24,6 @@ import type {
   Forget,
   Key,
   Member,
-  Observation,
   Prepare,
   Read,
   RegisterReply,
@@ -63,8 +62,6 @@ export type AcceptorEffect =
   | { readonly kind: 'forgotten'; readonly key: Key }
   /** Ask this node's proposer to erase the key if it still has that lifetime, after the delay of lifetimes.ts. */
   | { readonly kind: 'eraseSoon'; readonly key: Key; readonly life: Ballot };
-
-const NOTHING_SEEN: readonly Observation[] = [];
 
 /** A blank acceptor: it knows no configuration and does not vote before it has adopted one. */
 export function createAcceptor(me: Member, isDurable: boolean, keys: Entries = new PlainEntries()): Acceptor {
@@ -124,13 +121,14 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   const fast = acceptor.isComplete ? m.fast : null;
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
-    if (isLower(m.ballot, acceptor.floor)) return nack(acceptor, m.ballot, acceptor.floor, effects);
+    if (m.ballot.round < acceptor.floor.round) return nack(acceptor, m.ballot, acceptor.floor, effects);
     const entry = createEntry(acceptor, m.ballot, fast === null ? ZERO : m.ballot, fast !== null, fast);
     acceptor.keys.set(m.key, entry);
     if (fast !== null) watch(m.key, null, fast, effects);
     return promise(acceptor, m, entry, effects);
   }
-  if (isLower(m.ballot, known.promised)) return nack(acceptor, m.ballot, known.promised, effects);
+  if (isLower(m.ballot, known.promised) || m.ballot.round < lowestRound(known, m))
+    return nack(acceptor, m.ballot, known.promised, effects);
   // Only promised so far, and for less: a fast value is still fine. Over an acceptance never.
   if (fast !== null && isZero(known.acceptedAt) && isLower(known.promised, m.ballot)) {
     take(acceptor, known, m.ballot, m.ballot, true, fast);
@@ -139,6 +137,15 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   }
   known.promised = m.ballot;
   promise(acceptor, m, known, effects);
+}
+
+/**
+ * Versions are rounds, and must increase (3.18). A higher ballot is not enough for that: it may be of a later epoch
+ * with a lower round, or of another proposer with the same round. A put never changes a fast cell, so two puts that
+ * collide may share a round. Otherwise they would refuse each other, and both would have to start again.
+ */
+function lowestRound({ acceptedAt, fast, floorBefore }: Entry, m: Prepare): number {
+  return Math.max(floorBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));
 }
 
 function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): void {
@@ -159,14 +166,8 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
     take(acceptor, entry, maxBallot(entry.promised, promised), m.ballot, false, m.cell);
     watch(m.key, before, m.cell, effects);
   }
-  const message: RegisterReply = {
-    kind: 'accepted',
-    from: acceptor.place,
-    epoch: acceptor.epoch,
-    ballot: m.ballot,
-    clock: acceptor.clock,
-  };
-  replyDurably(acceptor, m.key, entry, message, effects);
+  const { place: from, epoch, clock } = acceptor;
+  replyDurably(acceptor, m.key, entry, { kind: 'accepted', from, epoch, ballot: m.ballot, clock }, effects);
 }
 
 /**
@@ -218,7 +219,7 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   const entry = acceptor.keys.get(m.key);
   if (entry === undefined || entry.fast || entry.cell === null || entry.cell.live) return;
   if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt)) return;
-  acceptor.floor = maxBallot(acceptor.floor, m.floor);
+  acceptor.floor = maxFloor(acceptor.floor, m.floor);
   acceptor.clock = Math.max(acceptor.clock, m.floor.round);
   acceptor.keys.delete(m.key);
   const forgotten: AcceptorEffect = { kind: 'forgotten', key: m.key };
@@ -239,7 +240,7 @@ function createEntry(acceptor: Acceptor, promised: Ballot, at: Ballot, fast: boo
     chosen: false,
     acceptedEpoch: cell === null ? 0 : acceptor.epoch,
     floorBefore: acceptor.floor,
-    seen: NOTHING_SEEN,
+    seen: null,
   };
 }
 
@@ -250,19 +251,10 @@ function take(acceptor: Acceptor, entry: Entry, promised: Ballot, acceptedAt: Ba
   entry.cell = cell;
   entry.chosen = false;
   entry.acceptedEpoch = acceptor.epoch;
-  if (entry.seen.length > 0 && cell.live) entry.seen = entry.seen.filter((o) => isOfUse(o, cell));
+  // The observation of an earlier lifetime is no longer needed. If that lifetime comes back, it is watched again.
+  if (entry.seen !== null && cell.live && isLower(entry.seen, cell.bind?.life ?? cell.created)) entry.seen = null;
 }
 
-/**
- * Observations against earlier lifetimes serve nobody once a later one is here; should the earlier one come back, it is
- * watched again and what ended has still ended.
- */
-function isOfUse({ life }: Observation, cell: Cell): boolean {
-  if (cell.bind?.tickets !== undefined) return hasLife(cell, life);
-  return !isLower(life, cell.bind?.life ?? cell.created);
-}
-
-/** Not of the tickets' lives: one that stays says nothing of those that came after it. */
 function watch(key: Key, before: Cell | null, cell: Cell, effects: AcceptorEffect[]): void {
   const [life, now] = [before?.bind?.life, cell.bind?.life];
   if (life === now || (life !== undefined && now !== undefined && sameBallot(life, now))) return;

@@ -1,6 +1,6 @@
 /**
- * Ballots: numbers of attempts, compared in the order epoch, round, proposer. Never by round alone: rounds
- * may start low again in a new epoch, and two proposers may use the same round.
+ * Ballots: numbers of attempts, compared in the order epoch, round, proposer. Never by round alone: a
+ * proposer may start a new epoch with a low round, and two proposers may use the same round.
  */
 import type { Ballot } from './messages.ts';
 
@@ -18,9 +18,7 @@ export function sameBallot(a: Ballot, b: Ballot): boolean {
 }
 
 export function isLower(a: Ballot, b: Ballot): boolean {
-  if (a.epoch !== b.epoch) return a.epoch < b.epoch;
-  if (a.round !== b.round) return a.round < b.round;
-  return a.proposer < b.proposer;
+  return compareBallots(a, b) < 0;
 }
 
 /** True for "no acceptance": no attempt has the round 0. */
@@ -37,27 +35,13 @@ export function floorAbove(b: Ballot): Ballot {
   return { epoch: b.epoch, round: b.round + 1, proposer: 0 };
 }
 
-/** The parts that the last tokens had: most of them come from one proposer, in rounds that follow each other. */
-const last = { epoch: -1, high: -1, head: '', proposer: -1, tail: '' };
-const BYTES: readonly string[] = Array.from({ length: 256 }, (_, byte) => hex(byte, 2));
-
 /**
- * Fencing token: epoch, round and proposer with 14 hexadecimal digits each, so that texts compare as the ballots do.
+ * The lowest floor that is not below either of these in epoch or in round (6.2). With `maxBallot`, a key that is purged
+ * at round 900 of epoch 1 could be created again at round 5 once the floor had moved on to round 4 of epoch 2.
  */
-export function tokenOf({ epoch, round, proposer }: Ballot): string {
-  const high = Math.floor(round / 256);
-  if (epoch !== last.epoch || high !== last.high)
-    Object.assign(last, { epoch, high, head: hex(epoch) + hex(high, 12) });
-  if (proposer !== last.proposer) Object.assign(last, { proposer, tail: hex(proposer) });
-  return last.head + (BYTES[round % 256] as string) + last.tail;
-}
-
-export function isToken(value: unknown): value is string {
-  return typeof value === 'string' && /^[0-9a-f]{42}$/.test(value);
-}
-
-function hex(part: number, digits = 14): string {
-  return part.toString(16).padStart(digits, '0');
+export function maxFloor(a: Ballot, b: Ballot): Ballot {
+  const [lower, higher] = isLower(a, b) ? [a, b] : [b, a];
+  return higher.round >= lower.round ? higher : { ...higher, round: lower.round };
 }
 
 /** One short line for logs and traces: `epoch.round.proposer`. */

@@ -24,6 +24,8 @@ export interface Operation {
   readonly deadlineMs: number;
   /** A read that skips the plain read and runs a classic attempt at once. */
   readonly startsClassic: boolean;
+  /** The operation does not wait in the proposer's backlog. */
+  readonly isUrgent: boolean;
   /** System time when it was asked for: what it ends keeps its guard for a time from then. */
   readonly systemMs: number;
   /** The shell's own: who waits for the answer. */
@@ -43,7 +45,6 @@ export interface Operation {
   fastCell: Cell | null;
   /** The members that promised for this ballot (or answered the plain read), and what they said. */
   answered: number;
-  answeredCount: number;
   promises: readonly Promised[];
   states: readonly Holding[];
   okCount: number;
@@ -56,7 +57,6 @@ export interface Operation {
   /** Answers of members that stand at another epoch. Says only how long to wait: it may count a member twice. */
   elsewhereCount: number;
   accepted: number;
-  acceptedCount: number;
   /** What is being written, the ballot promised with it, and the answer once it is chosen. */
   cell: Cell | null;
   next: Ballot | null;
@@ -70,6 +70,7 @@ export interface Operation {
 export interface OperationSettings {
   readonly deadlineMs?: number;
   readonly startsClassic?: boolean;
+  readonly isUrgent?: boolean | undefined;
   /** Of whatever may end a key that has a guard. */
   readonly systemMs?: number;
   readonly tag?: unknown;
@@ -128,6 +129,7 @@ function createOperation(
     life,
     deadlineMs: settings.deadlineMs ?? Infinity,
     startsClassic: settings.startsClassic ?? false,
+    isUrgent: settings.isUrgent ?? false,
     systemMs: settings.systemMs ?? 0,
     tag: settings.tag,
     phase: 'new',
@@ -139,7 +141,6 @@ function createOperation(
     offer: null,
     fastCell: null,
     answered: 0,
-    answeredCount: 0,
     promises: NONE,
     states: NONE,
     okCount: 0,
@@ -148,7 +149,6 @@ function createOperation(
     nackCount: 0,
     elsewhereCount: 0,
     accepted: 0,
-    acceptedCount: 0,
     cell: null,
     next: null,
     outcome: null,
@@ -173,7 +173,6 @@ export function resetAttempt(operation: Operation, config: Config, b: Ballot, no
   operation.offer = null;
   operation.fastCell = null;
   operation.answered = 0;
-  operation.answeredCount = 0;
   operation.promises = NONE;
   operation.states = NONE;
   operation.okCount = 0;
@@ -181,7 +180,6 @@ export function resetAttempt(operation: Operation, config: Config, b: Ballot, no
   operation.refused = 0;
   operation.elsewhereCount = 0;
   operation.accepted = 0;
-  operation.acceptedCount = 0;
   operation.cell = null;
   operation.next = null;
   operation.outcome = null;

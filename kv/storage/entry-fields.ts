@@ -2,23 +2,19 @@
  * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
  */
 import { TermWriter } from '../../runtime/internal.ts';
-import { isZero, ZERO } from '../paxos/ballot.ts';
-import type { Ballot, Entry, Holding, KeyedEntry, Observation } from '../paxos/messages.ts';
+import { isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
+import type { Ballot, Entry, Holding, KeyedEntry } from '../paxos/messages.ts';
 import {
   FieldReader,
   malformed,
   readBallot,
   readCell,
   readCount,
-  readList,
-  readObservation,
   readRest,
   readText,
   writeBallot,
   writeCell,
   writeCount,
-  writeList,
-  writeObservation,
   writeText,
 } from './fields.ts';
 
@@ -62,11 +58,10 @@ export function writeEntry(writer: TermWriter, key: string, entry: Standing): vo
 }
 
 function writeStanding(writer: TermWriter, entry: Standing): void {
-  writeBallot(writer, entry.promised);
+  // A ballot takes 16 bytes, and the promise of most keys is their acceptance.
+  writeBallot(writer, sameBallot(entry.promised, entry.acceptedAt) ? ZERO : entry.promised);
   writeHolding(writer, entry);
 }
-
-const NOTHING_SEEN: readonly Observation[] = [];
 
 export function readEntry(reader: FieldReader): KeyedEntry {
   const key = readText(reader);
@@ -81,25 +76,26 @@ export function readEntries(reader: FieldReader): KeyedEntry[] {
 const packing: TermWriter = new TermWriter(4096);
 
 /**
- * An entry in as little room as there is: as behind its key in a snapshot, and then its observations if it has any.
+ * An entry in as little room as there is: as behind its key in a snapshot, and then its observation if it has one.
  * The bytes are there until the next call.
  */
 export function packEntry(entry: Entry): TermWriter {
   packing.position = 0;
   writeStanding(packing, entry);
-  if (entry.seen.length > 0) writeList(packing, entry.seen, writeObservation);
+  if (entry.seen !== null) writeBallot(packing, entry.seen);
   return packing;
 }
 
 export function unpackEntry(bytes: Uint8Array, start: number, end: number): Entry {
   const reader = FieldReader.again(bytes, start, end);
   const entry = readStanding(reader);
-  if (!reader.isAtEnd) entry.seen = readList(reader, readObservation);
+  if (!reader.isAtEnd) entry.seen = readBallot(reader);
   return entry;
 }
 
 function readStanding(reader: FieldReader): Entry {
-  const promised = readBallot(reader);
+  const written = readBallot(reader);
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
-  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen: NOTHING_SEEN };
+  const promised = isZero(written) ? acceptedAt : written;
+  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen: null };
 }

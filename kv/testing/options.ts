@@ -1,10 +1,12 @@
 /** What a test says of its cluster, checked before anything starts. */
-import { BadArgumentError } from '../../runtime/index.ts';
-import { assertKnown, describeValue } from '../../runtime/internal.ts';
+import { assertKnown, BadArgumentError, describeValue } from '../../runtime/internal.ts';
 import { assertQuorateOptions, type QuorateOptions } from '../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
 
-export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'locks' | 'storage'> {
+export interface TestClusterOptions extends Pick<
+  QuorateOptions,
+  'buckets' | 'clusterSize' | 'leaseMs' | 'locks' | 'storage'
+> {
   /** How many there are: `n1`, `n2`, ...; default 3. */
   readonly nodes?: number;
   /** Decides everything that is left to chance, as which message comes first. Default 1. */
@@ -23,7 +25,7 @@ export interface TestClusterOptions extends Pick<QuorateOptions, 'buckets' | 'cl
 export interface CheckedOptions extends Pick<Required<TestClusterOptions>, 'nodes' | 'seed' | 'latencyMs' | 'program'> {
   readonly epochMs: number;
   /** For `startQuorate`. */
-  readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'locks' | 'storage'>;
+  readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'locks' | 'storage'>;
 }
 
 const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
@@ -34,6 +36,7 @@ const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
   program: true,
   buckets: true,
   clusterSize: true,
+  leaseMs: true,
   locks: true,
   storage: true,
 };

@@ -1,5 +1,6 @@
 /** One node of a simulated cluster, as a test sees it. */
-import { BadArgumentError, hasCode, QuorateError, type Self } from '../../runtime/index.ts';
+import { hasCode, QuorateError, type Self } from '../../runtime/index.ts';
+import { BadArgumentError } from '../../runtime/internal.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { describeFunction, describeResult, shorten } from './story.ts';
 
@@ -47,7 +48,7 @@ export class TestNode {
 
   /**
    * Runs a function in a process of this node: what it imports from the package (`PaxosKV`, `Paxtor`,
-   * `Schedule`, `GenServer`, `spawn`, ...) is that of the node. Time runs until it has returned. What it has started,
+   * `cron`, `GenServer`, `spawn`, ...) is that of the node. Time runs until it has returned. What it has started,
    * and the locks that it has not given back, stay until the node ends.
    *
    * ```ts

@@ -15,6 +15,7 @@
  * Source: Elixir 1.14, Agent.
  */
 import {
+  copyTerm,
   definedOf,
   innerOf,
   invalidArgument,
@@ -25,7 +26,7 @@ import {
   tuple2,
 } from '../../runtime/internal.ts';
 import { otpError } from '../errors.ts';
-import { copyTerm, isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
+import { isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { OK } from '../atoms.ts';
 import { callServer, castServer, placeOfTarget, resolveServer } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, withCaller } from '../start/caller.ts';
@@ -58,12 +59,8 @@ const ELSEWHERE: Atom = nameAtom('$agent_elsewhere');
 type AnyFunction = (state: unknown) => unknown;
 
 class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, unknown, () => unknown> {
-  override async init(create: () => unknown, handed?: unknown): Promise<InitResult<unknown>> {
-    return Next.ok(handed === undefined ? await create() : handed);
-  }
-
-  override handOver(state: unknown): unknown {
-    return state;
+  override async init(create: () => unknown): Promise<InitResult<unknown>> {
+    return Next.ok(await create());
   }
 
   override handleCall(request: unknown, _from: From, state: unknown): MaybePromise<CallResult<unknown, unknown>> {

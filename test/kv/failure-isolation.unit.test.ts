@@ -2,14 +2,15 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { Leader, PaxosKV, Paxtor, Register, Schedule } from '../../kv/index.ts';
-import { lockKeyOf } from '../../kv/leader/proclaimed.ts';
+import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../kv/index.ts';
+import { takeAway } from '../../kv/coordination/locks/query.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
-import { findStart } from '../../kv/singletons/spec.ts';
+import { findStart } from '../../kv/coordination/singletons/spec.ts';
 import { simulate } from '../../kv/testing/index.ts';
-import { currentSelf, Exit } from '../../runtime/index.ts';
+import { Exit } from '../../runtime/index.ts';
+import { currentSelf } from '../../runtime/internal.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
-import { GenServer, Supervisor, Task } from '../../supervisors/index.ts';
+import { GenServer, Task } from '../../supervisors/index.ts';
 
 function cleanUpBadly({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
   return new Promise((resolve) =>
@@ -22,9 +23,9 @@ test('a listener of one hold does not cost the other locks of its thread', () =>
     const [n1, n2] = cluster.nodes;
     const over: string[] = [];
     for (const [key, work] of Object.entries({ kept: () => new Promise(() => undefined), stolen: cleanUpBadly }))
-      await n1.run(() => void Promise.allSettled([Paxtor.withLock(key, work)]).then(() => over.push(key)));
+      await n1.run(() => void Promise.allSettled([withLock(key, work)]).then(() => over.push(key)));
     await cluster.advance(500);
-    await n2.run(() => Paxtor.withLock('stolen', { steal: true }, () => undefined));
+    await n2.run(() => withLock('stolen', { steal: true }, () => undefined));
     await cluster.advance(2000);
     assert.deepEqual(over, ['stolen']);
   }));
@@ -33,48 +34,28 @@ test('a leadership that is lost leaves no listener at its process', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async (self) => {
       const before = getEventListeners(self.signal, 'abort').length;
-      const { hold } = await Leader.campaign('chief', 1);
-      await Paxtor.withLock(lockKeyOf('chief'), { steal: true }, () => undefined);
+      const { hold } = await leader.campaign('chief', 1);
+      await takeAway('leader', 'chief', 0, () => undefined);
       assert.deepEqual([hold.state, getEventListeners(self.signal, 'abort').length], ['lost', before]);
     }),
   ));
 
 const FIRST_RUNS = {
   'has a listener that fails': cleanUpBadly,
-  'is left in a receive under a lock': () => Paxtor.withLock('db', () => currentSelf()?.receive(() => false)),
+  'is left in a receive under a lock': () => withLock('db', () => currentSelf()?.receive(() => false)),
 };
 
 for (const [what, first] of Object.entries(FIRST_RUNS))
   test(`a schedule goes on after a replaced run that ${what}`, () =>
     simulate({ seed: 1, nodes: 1 }, async (cluster) => {
       let [begun, done] = [0, 0];
-      const next = (): Promise<number> => Paxtor.withLock('db', () => (done += 1));
+      const next = (): Promise<number> => withLock('db', () => (done += 1));
       await cluster
         .node('n1')
-        .run(
-          () =>
-            void Schedule.start('job', 2000, (run) => (begun++ === 0 ? first(run) : next()), { overlap: 'replace' }),
-        );
+        .run(() => void cron('job', 2000, (run) => (begun++ === 0 ? first(run) : next()), { overlap: 'replace' }));
       await cluster.advance(40_000);
       assert.ok(done > 5, `${done} runs`);
     }));
-
-test('a runner that is killed, as when it is late to hear of a loss, is no restart for the supervisor', () =>
-  simulate({ seed: 1, nodes: 1 }, async (cluster) => {
-    class Idle extends GenServer {}
-    const [n1] = cluster.nodes;
-    const supervisor = await n1.run(() =>
-      Supervisor.startLink({ intensity: 0, children: [Paxtor.childSpec('one', Idle)] }),
-    );
-    const killRunner = async (): Promise<number> => {
-      await cluster.advance(3000);
-      const all = (await n1.quorate.node.processes()).filter(({ initialCall }) => initialCall === 'Idle');
-      assert.ok(n1.quorate.node.isAlive(supervisor));
-      await n1.run((self) => all[0]?.links.forEach((runner) => self.exit(runner, Exit.kill)));
-      return all.length;
-    };
-    assert.deepEqual([await killRunner(), await killRunner()], [1, 1]);
-  }));
 
 const failInTask = (): Promise<never> => Task.await(Task.async(() => assert.fail('in a task')));
 
@@ -122,11 +103,11 @@ test('an async change function is not run, and one that aborts itself is not tol
     n1.run(async () => {
       let calls = 0;
       await assert.rejects(
-        Register.change<unknown>('key', async () => (calls += 1)),
+        kv.update<unknown>('key', async () => (calls += 1)),
         { code: 'invalid_value' },
       );
       const own = new AbortController();
-      const changed = Register.change('key', () => (own.abort(), 7), { signal: own.signal });
+      const changed = kv.update('key', () => (own.abort(), 7), { signal: own.signal });
       await assert.rejects(changed, { code: 'aborted', outcome: 'unknown' });
       assert.equal(calls, 0);
     }),
@@ -134,7 +115,7 @@ test('an async change function is not run, and one that aborts itself is not tol
 
 test('a change function runs as its caller, so that nothing it begins can end the proposer', () =>
   simulate({}, ({ nodes: [n1] }) =>
-    n1.run(async (self) => assert.equal(await Register.change('key', () => currentSelf() === self), true)),
+    n1.run(async (self) => assert.equal(await kv.update('key', () => currentSelf() === self), true)),
   ));
 
 test('scan refuses a time that it would not keep', () => {

@@ -22,10 +22,9 @@ import { StoreServer } from '../../server/store-server.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import { storageAt } from '../../storage/replica.ts';
 import { Attachment } from '../attach.ts';
-import { readBeat } from '../beats.ts';
 import { takePart, type BucketContext } from '../context.ts';
 import { gatherPart, Lister, writePart } from '../listing.ts';
-import { isSelector, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../../server/selector.ts';
 import { readRequestTerm, replyTerm, sealOf, type RequestBatch } from '../wire.ts';
 import { AcceptorEngine, inactiveReply } from './acceptor-engine.ts';
 import { GO_ON, Pacer } from './pacer.ts';
@@ -129,9 +128,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     const batch = readRequestTerm(message);
     if (batch !== null) return void (this.#pacer.take(batch) || engine?.noteDropped());
     if (isTagged(message, GO_ON, 2)) return this.#pacer.goOn(message[1] as Atom);
-    const beat = readBeat(message);
-    if (beat !== null) engine?.onBeat(beat);
-    else engine?.onSignal(message);
+    engine?.onSignal(message);
   }
 
   #answer(batch: RequestBatch): RequestBatch | undefined {
@@ -140,8 +137,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     const place = this.#placeFor(batch);
     const send = (bytes: Uint8Array): void =>
       this.self.send(batch.from, replyTerm(batch.ticket, place, batch.epoch, 0, bytes));
-    const clock = engine?.core.clock ?? 0;
-    return this.#refusals.answer(batch, clock, (request) => this.#refusals.push(inactiveReply(request, place)), send);
+    return this.#refusals.answer(batch, (request) => this.#refusals.push(inactiveReply(request, place)), send);
   }
 
   /** -1 if the batch is for another epoch, or for another member that had this node's name. */

@@ -3,8 +3,8 @@
  * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
  * and look for themselves what is there.
  */
-import { innerOf } from '../../../runtime/internal.ts';
-import { isDown, samePid, type Down, type Pid, type Ref } from '../../../runtime/index.ts';
+import { innerOf, samePid } from '../../../runtime/internal.ts';
+import { isDown, type Down, type Pid, type Ref } from '../../../runtime/index.ts';
 import {
   Next,
   type Call,
@@ -18,7 +18,7 @@ import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
-import { isSelector, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../../server/selector.ts';
 import { takePart, type BucketContext } from '../context.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */

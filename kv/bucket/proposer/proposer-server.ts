@@ -23,7 +23,7 @@ import { Attachment } from '../attach.ts';
 import { takePart, type BucketContext, type LocalProposer, type Names } from '../context.ts';
 import { dropLocal, keepLocal } from '../local.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
-import { isSelector, type Selector } from '../selector.ts';
+import { isSelector, type Selector } from '../../server/selector.ts';
 import { readReplyTerm } from '../wire.ts';
 import { ClientService } from './client-service.ts';
 import type { OperationCount } from './operation-counts.ts';
@@ -147,7 +147,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   #take(message: unknown): void {
     if (isRunTerm(message)) return this.#clients.onRun(message[1], message[2]);
     if (isCancelTerm(message)) return this.#clients.onCancel(message[1], message[2]);
-    const batch = readReplyTerm(message, this.#engine.core.clock);
+    const batch = readReplyTerm(message);
     if (batch !== null) this.#engine.onReplies(batch);
   }
 

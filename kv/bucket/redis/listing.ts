@@ -11,7 +11,7 @@ import { choice, quorumSize } from '../../paxos/quorum.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import type { Names } from '../context.ts';
 import { isDisputed, writePart } from '../listing.ts';
-import { commonPart, selectsOf, type Selector } from '../selector.ts';
+import { commonPart, selectsOf, type Selector } from '../../server/selector.ts';
 import type { RedisServer } from './client.ts';
 import type { Reply } from './replies.ts';
 import { epochText, readHeadText, readUntilText } from './texts.ts';
@@ -75,7 +75,7 @@ export async function agreedOn(
     const until = Math.min(...heads.map(readUntilText));
     if (chosen === null || (chosen.cell.live && until < Infinity && (await hasEnded(key, until)))) return [];
     const isSure = !isDisputed(chosen, held, config, isAgain);
-    return [[key, { ...NOTHING_HELD, ...chosen, chosen: isSure, promised: ZERO, seen: [] }]];
+    return [[key, { ...NOTHING_HELD, ...chosen, chosen: isSure, promised: ZERO, seen: null }]];
   });
   return writePart({ next: SHARDS, entries: (await Promise.all(entries)).flat() }, null);
 }

@@ -4,9 +4,10 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
-import { LOCK_SERVER } from '../../../kv/locks/messages.ts';
+import { LOCK_SERVER } from '../../../kv/coordination/service/messages.ts';
 import { simulate } from '../../../kv/testing/index.ts';
-import { Exit, realEnv, type Pid, type Self } from '../../../runtime/index.ts';
+import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
@@ -20,7 +21,6 @@ const MASSES: Readonly<Record<string, (owner: Self) => Promise<unknown>>> = {
   'keys that end with a process': ({ pid }) => putAll({ pid }),
   'keys that end with a key': ({ pid }) => PaxosKV.put('root', 0, { pid }).then(() => putAll({ key: 'root' })),
   'keys that end at the same time': () => putAll({ until: Date.now() + 1000 }),
-  'locks of a process that ends': (self) => Promise.all(KEYS.map((key) => Paxtor.lock(key, { self }))),
 };
 
 for (const [what, fill] of Object.entries(MASSES)) {
@@ -55,8 +55,7 @@ for (const [what, fill] of Object.entries(MASSES)) {
       const looking = look();
       // without one it would be among the long timers that are shortened above
       const options = { timeoutMs: 600_000 };
-      const left = async (): Promise<number> =>
-        (await PaxosKV.keys(options)).length + (await Paxtor.query(options)).length;
+      const left = async (): Promise<number> => (await PaxosKV.keys(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
       await looking;
       assert.ok(most > 0 && most < KEYS.length / 2, `${most} in one turn`);
@@ -84,32 +83,10 @@ test('all holders of a thread are told together that the quorum is silent, and t
     assert.ok(mock.callCount() < 50, `${mock.callCount()} messages, beats included`);
   }));
 
-test('a node that stops hands its singletons over some at a time, and more while they take long', async () => {
-  const mostAtOnce = async (endMs: number): Promise<number> => {
-    let [ending, most, ended] = [0, 0, 0];
-    const live = async (own: Self): Promise<void> => {
-      own.trapExit(true);
-      await own.receive();
-      most = Math.max(most, ++ending);
-      await own.receive({ timeoutMs: endMs, otherwise: null });
-      [ending, ended] = [ending - 1, ended + 1];
-    };
-    const spec = { id: 'one', start: (self: Self) => self.spawnLink(live) };
-    await simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
-      const [n1] = cluster.nodes;
-      await n1.run(() => Promise.all(KEYS.slice(0, 200).map((key) => Paxtor.whereis(Paxtor.name(key, spec)))));
-      await cluster.stop(n1);
-    });
-    assert.equal(ended, 200);
-    return most;
-  };
-  assert.deepEqual([await mostAtOnce(10), await mostAtOnce(4000)], [32, 200]);
-});
-
-test('it waits for as long as they go on ending, and says how many never did', () =>
+test('a node that stops waits for a slow singleton, but not for one that never ends', () =>
   simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     let ended = 0;
-    for (const timeoutMs of [15_000, 30_000, 45_000, Infinity]) {
+    for (const timeoutMs of [15_000, Infinity]) {
       const live = async (own: Self): Promise<void> => {
         own.trapExit(true);
         await own.receive();
@@ -120,8 +97,7 @@ test('it waits for as long as they go on ending, and says how many never did', (
       await cluster.node('n1').run(() => Paxtor.whereis(Paxtor.name(timeoutMs, spec)));
     }
     await cluster.stop('n1');
-    assert.equal(ended, 3);
-    assert.match(cluster.story.join('\n'), /1 of the singletons here did not end/);
+    assert.equal(ended, 1);
   }));
 
 for (const [who, name] of [

@@ -5,7 +5,7 @@ import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket } from '../../../kv/bucket/local.ts';
 import type { BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
-import { PaxosKV, Register, type PutOptions } from '../../../kv/index.ts';
+import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { simulate, type TestCluster, type TestNode } from '../../../kv/testing/index.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
@@ -18,7 +18,7 @@ const bucketOf = (node: TestNode): Promise<BucketContext> =>
   node.run((self) => localBucket(innerOf(self).scheduler, 'PaxosKV') as BucketContext);
 
 const setAll = (node: TestNode, options: Pick<PutOptions, 'pid' | 'node'>): Promise<unknown> =>
-  node.run(() => Promise.all(KEYS.map((key) => Register.set(key, 0, options))));
+  node.run(() => Promise.all(KEYS.map((key) => kv.set(key, 0, options))));
 
 const keysLeft = (cluster: TestCluster): Promise<unknown[]> => cluster.node('n1').run(() => PaxosKV.keys());
 
@@ -28,7 +28,7 @@ function erasesOf({ proposer }: BucketContext): number {
 }
 
 test('the keys of a node that is killed are shared out between the others, and few wait at a time', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await setAll(n1, { node: await n3.run((self) => self.node) });
     const buckets = [await bucketOf(n1), await bucketOf(n2)];
@@ -50,20 +50,20 @@ test('the keys of a node that is killed are shared out between the others, and f
   }));
 
 test('one that gets another lifetime before its turn stays', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });
     await n1.run((self) => {
       self.exit(pid, Exit.kill);
-      return Register.set(1500, 1, { node: self.node });
+      return kv.set(1500, 1, { node: self.node });
     });
     await cluster.advance(5000);
     assert.deepEqual(await keysLeft(cluster), [1500]);
   }));
 
 test('they go although the acceptors are restarted on the way', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });
@@ -77,7 +77,7 @@ test('they go although the acceptors are restarted on the way', () =>
   }));
 
 test('what a single member has seen ends none of them', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await setAll(n3, { pid: await n3.run((self) => self.spawn((own) => own.receive())) });
     const bucket = await bucketOf(n2);
@@ -87,7 +87,7 @@ test('what a single member has seen ends none of them', () =>
   }));
 
 test('nor does it try for ever, until the members that it reaches are others', () =>
-  simulate({ locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await n3.run((self) => PaxosKV.put('key', 0, { pid: self.spawn((own) => own.receive()) }));
     const bucket = await bucketOf(n2);
@@ -106,7 +106,7 @@ test('nor does it try for ever, until the members that it reaches are others', (
   }));
 
 test('chores that are not due yet hold none of them up', () =>
-  simulate({ nodes: 1, clusterSize: 1, locks: false, storage: 'memory' }, async (cluster) => {
+  simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });

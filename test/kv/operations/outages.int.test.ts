@@ -1,17 +1,14 @@
 /** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, PaxosKV, Paxtor, Register, startQuorate, waitForBucket, type Quorate } from '../../../kv/index.ts';
-import { queueOf } from '../../../kv/locks/queue.ts';
-import { within } from '../../../kv/operations/within.ts';
+import { Cluster, kv, PaxosKV, startQuorate, waitForBucket, withLock, type Quorate } from '../../../kv/index.ts';
+import { within } from '../../../kv/server/waiting.ts';
 import { proposerName } from '../../../kv/server/bucket-names.ts';
-import { AGAIN, encodedLockKeyOf, MOVE, WHERE } from '../../../kv/singletons/messages.ts';
-import { askRunner } from '../../../kv/singletons/runners.ts';
 import { simulate } from '../../../kv/testing/index.ts';
 import { realEnv } from '../../../runtime/env.ts';
-import { GenServer, resume, Supervisor, suspend } from '../../../supervisors/index.ts';
+import { resume, suspend } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
-import { eventually, PATIENT, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { PATIENT, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
 
 async function alone(cluster: InsideCluster): Promise<Quorate> {
   const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1 });
@@ -31,16 +28,13 @@ async function answersInTurn(ask: () => Promise<unknown>): Promise<number> {
 const ASKS = [
   () => PaxosKV.put('k', 1),
   () => PaxosKV.get('k', { noQuorum: 'retry', timeoutMs: 20 }),
-  () => Register.change('r', () => 1),
+  () => kv.update('r', () => 1),
 ];
 
 test('who asks again at once without a quorum leaves a turn each time', () =>
   withInside(async (cluster) => {
     const { node } = await cluster.start(1);
-    const refused = [
-      () => Paxtor.withLock('l', { ifAvailable: true }, () => 1),
-      () => PaxosKV.get('k', { bucket: 'none' }),
-    ];
+    const refused = [() => withLock('l', { ifAvailable: true }, () => 1), () => PaxosKV.get('k', { bucket: 'none' })];
     for (const ask of [...ASKS, ...refused]) assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
     await cluster.end();
     assert.equal(await answersInTurn(() => PaxosKV.put('k', 1)), 1);
@@ -58,7 +52,7 @@ test('an answer that waits for the next turn is not overtaken', () =>
     let last = 0;
     const count = async (isPausing: boolean): Promise<void> => {
       while (last < 20_000) {
-        assert.equal(await Register.change<number>('n', (n) => (n ?? 0) + 1), ++last);
+        assert.equal(await kv.update<number>('n', (n) => (n ?? 0) + 1), ++last);
         if (isPausing) await new Promise(setImmediate);
       }
     };
@@ -108,19 +102,6 @@ test('the watch of a prefix that is aborted without a quorum asks no more', () =
     await n1.run(() => stop.abort());
     await watching;
     assert.ok((await helpersInMinute()) < idle + 20);
-  }));
-
-test('who stands by for a singleton, and is taken for its runner, says to look again', () =>
-  withInside(async (cluster) => {
-    class Idle extends GenServer<undefined> {}
-    const { node } = await alone(cluster);
-    await node.run(async (self) => {
-      for (let i = 0; i < 2; i++) await Supervisor.startLink({ children: [Paxtor.childSpec('one', Idle.childSpec())] });
-      const queue = (): ReturnType<typeof queueOf> => queueOf(encodedLockKeyOf('test', 'one'), 10_000);
-      await eventually(async () => (await queue()).length === 2);
-      const { pid } = (await queue())[1] ?? assert.fail();
-      for (const question of [WHERE, MOVE]) assert.equal(await askRunner(self, pid, question, 20_000), AGAIN);
-    });
   }));
 
 test('a replacement is not done when the newcomer is lost before it votes', () =>

@@ -9,7 +9,7 @@ import { PaxosKV, Paxtor, startQuorate, type Quorate } from '../../../kv/index.t
 import { PROTOCOL_VERSION } from '../../../kv/membership/messages.ts';
 import { CLUSTER } from '../../../kv/server/cast.ts';
 import { REFUSED } from '../../../kv/server/store-server.ts';
-import { NAMES_SERVER } from '../../../kv/singletons/messages.ts';
+import { NAMES_SERVER } from '../../../kv/coordination/singletons/messages.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { isPid, LocalNode, type Atom, type Self } from '../../../runtime/index.ts';
 import type { ProcessState } from '../../../runtime/process/process-state.ts';
@@ -23,6 +23,7 @@ import { membershipTerms } from '../../fuzz/membership-terms.ts';
 import { freePort } from '../../kit/ports.ts';
 import { readRepositoryTexts } from '../../tooling/repository.ts';
 import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { paxosKvOf } from '../kit/bound.ts';
 
 const a = nameAtom;
 /** More than any supervisor forgives. */
@@ -182,7 +183,7 @@ test('known tags with malformed fields end no process of a store on disk and on 
     // This call uses the same connection, so it arrives after the messages.
     await GenServer.call(tuple(CLUSTER, quorate.node.nodeAtom), { kind: 'status' }, { self, timeoutMs: 30_000 });
   });
-  assert.equal((await quorate.kv.put('key', 1)).ok, true);
+  assert.equal((await paxosKvOf(quorate).put('key', 1)).ok, true);
   const alive = new Set((await quorate.node.processes()).map(({ pid }) => pid.key));
   const ended = targets.filter(({ pid }) => !alive.has(pid.key));
   assert.deepEqual(
@@ -246,7 +247,14 @@ for (const supervisor of [Supervisor, Forwarding as typeof Supervisor])
       await node.run(() => Paxtor.name('pool', supervisor.childSpec({ children: [] })));
       const start = (children: readonly unknown[]): Promise<unknown> => {
         const job = { key: 'pool', module: '$startable', exported: supervisor.name, args: [{ children }] };
-        const request = { kind: 'start', ...job, shutdown: 'brutalKill', idleMs: null, isNext: false };
+        const request = {
+          kind: 'start',
+          ...job,
+          shutdown: 'brutalKill',
+          idleMs: null,
+          classId: null,
+          role: 'onDemand',
+        };
         return peer.run((self) => GenServer.call(tuple(NAMES_SERVER, node.nodeAtom), request, { self }));
       };
       assert.equal(await start([{ id: 1, start: { module: 'data:text/javascript,', exported: 'f' } }]), null);

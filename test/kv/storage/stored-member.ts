@@ -12,7 +12,8 @@ import type { Table } from '../../../kv/storage/table.ts';
 import { POLL_MS } from '../../../kv/storage/timeout.ts';
 import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
 import { Random } from '../../../kv/testing/random.ts';
-import { realEnv, type Env, type Folder } from '../../../runtime/index.ts';
+import type { Env, Folder } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
 
 const me = { id: 'id', name: 'n1@host' };
 
@@ -80,7 +81,7 @@ export class StoredMember {
     const [table, ballot] = [this.table(bucket), this.#nextBallot()];
     const cell = makeCell({ live: true, value, bind: null }, null, ballot);
     const ballots = { promised: ballot, acceptedAt: ballot, floorBefore: ZERO };
-    const entry: Entry = { ...ballots, cell, fast: false, chosen: false, acceptedEpoch: 1, seen: [] };
+    const entry: Entry = { ...ballots, cell, fast: false, chosen: false, acceptedEpoch: 1, seen: null };
     table.acceptor.keys.set(key, entry);
     table.acceptor.clock = ballot.round;
     this.storage.record(table, { kind: 'entry', key, entry });

@@ -1,0 +1,105 @@
+/** The level and text of every log line of locks, leaders, singletons and cron, by code. */
+import {
+  error,
+  info,
+  logChannel,
+  LogLimit,
+  logLine,
+  nobodyOf,
+  warn,
+  type EventOf,
+  type LogTable,
+  type Scheduler,
+} from '../../runtime/internal.ts';
+
+/** `key` describes a term, and `since` is a time in ISO format. */
+export interface CoordinationLogFields {
+  lease_lost: { locks: number; silentMs: number };
+  lease_expired: { peer: string };
+  lock_wait_stuck: { key: string; since: string; callSite: string };
+  lock_function_failed: { key: string; detail: string };
+  lock_holder_killed: { process: string };
+  once_stuck: { key: string; since: string };
+  singleton_stuck: { key: string; process: string; since: string; message: string | null };
+  singleton_killed: { key: string };
+  singleton_cast_lost: { key: string; detail: string };
+  cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
+  cron_run_died: { schedule: string; tick: string; runner: string };
+  /** `last` is null if the ticks that were missed precede those that still run. */
+  cron_ticks_missed: { schedule: string; first: string; last: string | null };
+  cron_no_instance: { schedule: string };
+  cron_job_replaced: { schedule: string };
+  cron_plan_overridden: { schedule: string; differences: readonly string[] };
+  cron_clock_behind: { schedule: string; until: string };
+  cron_record_reset: { schedule: string };
+  cron_record_unusable: { schedule: string; detail: string };
+}
+
+export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
+  lease_lost: error(
+    (f) =>
+      `This node could not renew its lease for ${f.silentMs} ms and has lost its locks and singletons (${f.locks}). Check the quorum, the disks and the system clock, or raise leaseMs.`,
+  ),
+  lease_expired: warn((f) => `The lease of ${f.peer} has expired. Other nodes take over its locks and singletons.`),
+  lock_wait_stuck: warn(
+    (f) =>
+      `The request for the lock on ${f.key} at ${f.callSite} has been waiting since ${f.since} for a holder on the same thread. Locks are not reentrant: if the request is nested in that holder, pass the hold down instead.`,
+  ),
+  lock_function_failed: warn(
+    (f) => `A function that had lost the lock on ${f.key} failed after withLock had rejected: ${f.detail}`,
+  ),
+  lock_holder_killed: error(
+    (f) => `The isolated thread of ${f.process} was terminated, because it lost a lock while it was blocked.`,
+  ),
+  once_stuck: warn(
+    (f) =>
+      `The function of once(${f.key}) has been running on this node since ${f.since}, and all callers wait for it. Add a timeout to what it awaits, and do not nest it in itself.`,
+  ),
+  singleton_stuck: warn(
+    (f) =>
+      `The singleton ${f.key} (${f.process}) has been ${f.message === null ? 'starting' : `handling ${f.message}`} since at least ${f.since}, and all calls wait for it. Add a timeout to what it awaits, or kill the process to restart it.`,
+  ),
+  singleton_killed: error((f) => `The singleton ${f.key} did not stop within its shutdown time and was killed.`),
+  singleton_cast_lost: error((f) => `Casts to the singleton ${f.key} were dropped: ${f.detail}`),
+  cron_job_stuck: warn(
+    (f) =>
+      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Unless that node was lost, set the option timeoutMs and do not block the event loop.`,
+  ),
+  cron_run_died: error(
+    (f) => `The job of tick ${f.tick} did not finish, because ${f.runner} stopped, crashed or lost its lease.`,
+  ),
+  cron_ticks_missed: error(
+    (f) =>
+      `Missed ticks, because there was no instance or no quorum: ${f.first}${f.last === f.first ? '' : f.last === null ? ' and possibly later ones' : ` to ${f.last}`}. See the option missed.`,
+  ),
+  cron_no_instance: warn(
+    (f) =>
+      `cron.run is waiting, but no instance seems to run schedule ${f.schedule}. Start one, or delete the schedule with cron.remove.`,
+  ),
+  cron_job_replaced: warn(
+    (f) => `Schedule ${f.schedule} was started twice on this thread. The newer job replaces the older.`,
+  ),
+  cron_plan_overridden: info(
+    (f) =>
+      `Another instance has started schedule ${f.schedule} with ${f.differences.join(', ')}. That applies to all instances until one starts with other settings.`,
+  ),
+  cron_clock_behind: error(
+    (f) =>
+      `Schedule ${f.schedule} has already decided its ticks until ${f.until}, so a clock is or was wrong. To continue now, correct the clocks and call cron.remove.`,
+  ),
+  cron_record_reset: error((f) => `The stored state of schedule ${f.schedule} was malformed and has been reset.`),
+  cron_record_unusable: error(
+    (f) => `Schedule ${f.schedule} cannot run, because its stored state cannot be used: ${f.detail}`,
+  ),
+};
+
+const limits: WeakMap<Scheduler, Map<string, LogLimit>> = new WeakMap();
+
+/** Writes a line from any thread. Each code has its own rate limit, because thousands of keys may share one fault. */
+export function log(at: Scheduler, event: EventOf<CoordinationLogFields>): void {
+  const ofThread = limits.get(at) ?? new Map<string, LogLimit>();
+  const limit = ofThread.get(event.code) ?? new LogLimit(() => at.env.now());
+  limits.set(at, ofThread.set(event.code, limit));
+  const line = logLine(COORDINATION_LOG, at.nodeName.name, event);
+  if (limit.admits(line[1])) logChannel.publish({ creation: nobodyOf(at).creation, line });
+}

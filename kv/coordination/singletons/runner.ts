@@ -1,0 +1,230 @@
+/**
+ * The runner of a singleton: a process that holds the lock on the name, starts the singleton as its child, tells
+ * callers the child's pid, and exits with it. It runs on the singleton's thread, so that it can end the singleton at
+ * once.
+ */
+import { Exit, isDown, isExit, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import {
+  assertAlive,
+  describeValue,
+  GEN_CALL,
+  innerOf,
+  nameAtom,
+  onAbort,
+  runProcess,
+  tuple2,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
+import { isRequest, replyTo, type RequestMessage } from '../../../supervisors/server/call.ts';
+import { askToRetire, exitRetired, RETIRING, skipBacklog } from '../../../supervisors/server/retire.ts';
+import { moduleOf } from '../../../supervisors/start/start-class.ts';
+import { endChild, startChildProcess } from '../../../supervisors/supervisor/start-child.ts';
+import { asStoreError } from '../../errors.ts';
+import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { acquire } from '../locks/acquire.ts';
+import type { Hold, LockHold } from '../locks/hold.ts';
+import { isLockLostReason, lockLostReason } from '../locks/process-lock.ts';
+import { log } from '../log-messages.ts';
+import { liveEntries } from '../service/client.ts';
+import { AGAIN, ERROR, MOVE, OK, singletonKey, WHERE, type RunnerRole } from './messages.ts';
+import { chooseOtherNode, startRunnerOn } from './placement.ts';
+import { addRunning, type RunningSingleton } from './running.ts';
+import type { SingletonJob } from './spec.ts';
+import { SingletonTree } from './tree.ts';
+
+const IGNORE: Atom = nameAtom('ignore');
+/** The exit reason of a runner that leaves the singleton to another node. */
+const MOVED: Atom = nameAtom('moved');
+
+/** How long a runner that was started for a caller waits for that caller's question, and then for the lock. */
+const ON_DEMAND_MS = 5000;
+/** How long a retiring server continues with its mailbox. The remaining calls go to its successor. */
+const BACKLOG_MS = 1000;
+const POLL_MS = 10;
+const STANDBY_RETRY_MS = 100;
+
+const isAsked = (message: unknown, question: Atom): message is RequestMessage =>
+  isRequest(message, GEN_CALL) && message[2] === question;
+const isWhere = (message: unknown): message is RequestMessage => isAsked(message, WHERE);
+const isMove = (message: unknown): message is RequestMessage => isAsked(message, MOVE);
+const isQuestion = (message: unknown): message is RequestMessage => isWhere(message) || isMove(message);
+
+/** A standby runner is linked to its parent, and exits with the singleton's reason. */
+export async function spawnRunner(self: Self, job: SingletonJob, role: RunnerRole): Promise<Pid> {
+  const link = role === 'standby';
+  const { start } = job;
+  if (typeof start === 'function' || start.thread === undefined)
+    return self.spawn((own) => runSingleton(own, job, role), { link });
+  const portable =
+    'server' in start
+      ? { ...moduleOf(start.server), args: [start.args] }
+      : { module: start.module, exported: start.exported, args: start.args ?? [] };
+  return self.spawn(import.meta.url, 'runSingleton', [{ ...job, start: portable }, role], {
+    thread: start.thread,
+    link,
+  });
+}
+
+/** Whether a runner has exited only because the singleton must run elsewhere. */
+export function isHandedOn(reason: unknown): boolean {
+  return reason === MOVED || isLockLostReason(reason);
+}
+
+/**
+ * The function of a runner. Other threads start it by its name.
+ *
+ * @public
+ */
+export async function runSingleton(self: Self, job: SingletonJob, role: RunnerRole): Promise<void> {
+  markInternal(self);
+  if (role === 'onDemand') {
+    // The caller must learn why a start has failed, so the start waits for its question.
+    const question = await self.receive(isWhere, { timeoutMs: ON_DEMAND_MS, otherwise: null });
+    if (question === null) return;
+    self.send(self.pid, question);
+  }
+  const reason = await new Runner(self, job, role).run();
+  if (role === 'standby') self.exit(reason);
+}
+
+class Runner {
+  readonly #self: Self;
+  readonly #at: Scheduler;
+  readonly #job: SingletonJob;
+  readonly #role: RunnerRole;
+  readonly #tree: SingletonTree;
+
+  constructor(self: Self, job: SingletonJob, role: RunnerRole) {
+    this.#self = self;
+    this.#at = innerOf(self).scheduler;
+    this.#job = job;
+    this.#role = role;
+    this.#tree = new SingletonTree(self);
+  }
+
+  /** Resolves to the reason why the singleton has ended. */
+  async run(): Promise<unknown> {
+    const self = this.#self;
+    // Listeners run in order, so a runner that is killed ends its processes before its lock is released.
+    onAbort(self.signal, () => this.#tree.endNow(Exit.killed));
+    const hold = await this.#acquire();
+    if (hold === null) return this.#answerAll(AGAIN);
+    self.trapExit(true);
+    const running: RunningSingleton = { key: this.#job.key, runner: self.pid, hold, pid: null };
+    onAbort(self.signal, addRunning(this.#at, running));
+    const started = await startChildProcess(self, this.#job.start);
+    const failure = started.kind === 'error' ? started.reason : IGNORE;
+    const reason = started.kind === 'ok' ? await this.#serve((running.pid = started.pid), hold) : failure;
+    await this.#tree.killOrphans();
+    // The lock is free before any caller hears of the end, so that the next call can start the singleton again.
+    hold.abandon();
+    await hold.release();
+    this.#answerAll(started.kind === 'ok' ? AGAIN : tuple2(ERROR, failure));
+    return reason;
+  }
+
+  async #acquire(): Promise<LockHold | null> {
+    const self = this.#self;
+    const { key: name, classId: data } = this.#job;
+    const onLost = (): void => {
+      this.#tree.endNow(lockLostReason(name));
+      innerOf(self).end(lockLostReason(name));
+    };
+    const onStopping = (): void => this.#at.send(self.pid, self.pid, MOVED);
+    const mode = this.#role === 'onDemand' ? 'ifAvailable' : 'wait';
+    const acquisition = {
+      operation: 'Paxtor.name',
+      kind: 'singleton',
+      name,
+      owner: self,
+      mode,
+      data,
+      onLost,
+      onStopping,
+    } as const;
+    const limits =
+      this.#role === 'standby' ? {} : { timeoutMs: ON_DEMAND_MS + (mode === 'wait' ? this.#shutdownMs : 0) };
+    for (;;) {
+      const hold = await acquire(this.#at, acquisition, limits).catch((error: unknown) => (asStoreError(error), null));
+      while (hold?.isUnconfirmed === true) await hold.lease.nextVerdict();
+      assertAlive(self);
+      if (hold !== null || this.#role !== 'standby') return hold;
+      await sleepInProcess(self, STANDBY_RETRY_MS);
+    }
+  }
+
+  async #serve(pid: Pid, hold: Hold): Promise<unknown> {
+    const self = this.#self;
+    const { idleMs, classId } = this.#job;
+    this.#tree.onStarted(pid);
+    if (idleMs !== null && this.#isServer(pid)) askToRetire(self, pid, idleMs);
+    for (const [isChildExit, isAnyExit] = [isExit(pid), isExit()]; ;) {
+      const message = await self.receive();
+      if (isWhere(message)) replyTo(self, message[1], tuple(OK, pid, hold.token, classId));
+      else if (isChildExit(message)) return message.reason;
+      else if (isAnyExit(message)) return this.#stop(pid, message.reason);
+      else if (message === MOVED || message === RETIRING) return this.#stop(pid, MOVED);
+      else if (isMove(message)) {
+        const isMoving = await runProcess(this.#at, (own) => this.#queueSuccessor(own)).catch(() => false);
+        if (!isMoving) replyTo(self, message[1], OK);
+        else return (self.send(self.pid, message), this.#stop(pid, MOVED));
+      }
+    }
+  }
+
+  /** Ends the singleton as a supervisor would, and resolves to `reason`. */
+  async #stop(pid: Pid, reason: unknown): Promise<unknown> {
+    const { key, shutdown } = this.#job;
+    const exitReason = await (this.#isServer(pid) ? this.#retire(pid) : endChild(this.#self, pid, shutdown));
+    if (exitReason === Exit.killed && shutdown !== 'brutalKill')
+      log(this.#at, { code: 'singleton_killed', key: describeValue(key) });
+    return reason;
+  }
+
+  /** Lets a server finish its running call, and resolves to its exit reason. */
+  async #retire(pid: Pid): Promise<unknown> {
+    const self = this.#self;
+    const shutdownMs = this.#shutdownMs;
+    let exit = null;
+    if (shutdownMs > 0) {
+      const backlogMs = Math.min(BACKLOG_MS, shutdownMs / 2);
+      askToRetire(self, pid, 0);
+      exit = await self.receive(isExit(pid), { timeoutMs: backlogMs, otherwise: null });
+      if (exit === null) skipBacklog(self, pid);
+      exit ??= await self.receive(isExit(pid), { timeoutMs: shutdownMs - backlogMs, otherwise: null });
+    }
+    const process = this.#at.find(pid);
+    if (process !== undefined) exitRetired(process, Exit.killed);
+    return exit?.reason ?? Exit.killed;
+  }
+
+  /** Resolves to whether a runner on another node waits for the lock. It starts one if there is no standby. */
+  async #queueSuccessor(own: Self): Promise<boolean> {
+    const at = this.#at;
+    const key = singletonKey('Paxtor.move', this.#job.key);
+    const isQueued = async (): Promise<boolean> =>
+      (await liveEntries(at, key)).some(({ pid }) => pid.node !== own.node);
+    if (await isQueued()) return true;
+    const node = this.#role === 'standby' ? null : await chooseOtherNode(own, this.#job);
+    const successor = node === null ? null : await startRunnerOn(own, node, this.#job, 'successor');
+    if (successor === null) return false;
+    // The successor exits if it does not get into the queue, as when its node shuts down.
+    const hasExited = isDown(own.monitor(successor));
+    while (!(await isQueued()))
+      if ((await own.receive(hasExited, { timeoutMs: POLL_MS, otherwise: null })) !== null) return false;
+    return true;
+  }
+
+  #answerAll(answer: unknown): void {
+    for (const [, from] of innerOf(this.#self).takeAll(isQuestion, null)) replyTo(this.#self, from, answer);
+  }
+
+  #isServer(pid: Pid): boolean {
+    return this.#at.find(pid)?.server?.kind === 'server';
+  }
+
+  get #shutdownMs(): number {
+    const { shutdown } = this.#job;
+    return shutdown === 'infinity' ? Infinity : shutdown === 'brutalKill' ? 0 : shutdown;
+  }
+}
