@@ -65,6 +65,8 @@ async function publishSocket(directory: string): Promise<DirectoryLock> {
   const id = `${process.pid}-${randomId(realEnv, 8)}`;
   const name = `${PREFIX}${id}`;
   const server = createServer((socket) => socket.on('error', () => undefined).destroy());
+  // Binding is synchronous. On a disk that hangs, this write blocks the I/O thread first, so the caller can time out.
+  await remove(join(directory, `new-${id}`));
   await atAddress(directory, `new-${id}`, (address) => listen(server, address));
   try {
     await io.rename(join(directory, `new-${id}`), join(directory, name));
