@@ -265,7 +265,8 @@ export class LockTable {
       this.#unsubscribe?.();
       this.#unsubscribe = null;
     };
-    if (this.#queues.size === 0) this.#idleTimer ??= this.#env.setTimer(POLL_MS, unsubscribeIfIdle, true);
+    if (this.#queues.size === 0 && this.#idleTimer === null)
+      this.#idleTimer = this.#env.setTimer(POLL_MS, unsubscribeIfIdle, true);
   }
 
   #markStale(queue: LocalQueue): void {
