@@ -20,7 +20,7 @@ export function LocksView(): JSX.Element {
           <Empty>
             {chosen['find'] === undefined ? (
               <>
-                Nobody holds a lock. <code>withLock('invoices', fn)</code> makes one.
+                No lock is held. <code>withLock('invoices', fn)</code> makes one.
               </>
             ) : (
               `No lock has “${chosen['find']}” in its name.`

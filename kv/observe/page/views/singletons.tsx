@@ -65,7 +65,7 @@ function Leaders({ work: { leaders, nowAtMs } }: { readonly work: WorkAnswer }):
             'None of that name.'
           ) : (
             <>
-              Nobody leads. <code>leader.campaign('scheduler', &#123; url &#125;)</code> waits to be elected.
+              No leader is elected. <code>leader.campaign('scheduler', &#123; url &#125;)</code> waits to be elected.
             </>
           )}
         </Empty>
