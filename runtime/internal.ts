@@ -127,3 +127,4 @@ export { assertFreeHandles, asSystemLimit } from './node/file-descriptors.ts';
 export { LogLimit } from './node/log-limit.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';
+export { addressInName, nameOfAddress } from './dist/port-names.ts';

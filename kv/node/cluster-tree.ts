@@ -42,10 +42,13 @@ const ROOT_MS = 15_000;
 
 export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
-export interface TreeOptions extends LockSettings {
+export interface StoreOptions extends LockSettings {
   readonly options: CheckedClusterOptions;
-  readonly buckets: readonly BucketSpec[];
   readonly storage: StorageKind;
+}
+
+export interface TreeOptions extends StoreOptions {
+  readonly buckets: readonly BucketSpec[];
 }
 
 /** The lock server runs on every node that runs its bucket. */

@@ -31,6 +31,14 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral' | 'st
  * `_TLS_KEY`, `_TLS_CA`, or from the file that the same name with `_FILE` says.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOptions {
+  /** Selects local mode where it is not the default: on a hosting platform, or together with `name`. */
+  readonly local?: boolean;
+  /** Selects Postgres mode: the URL of a database that all instances share. It needs the package `pg`. */
+  readonly postgres?: string;
+  /** Selects Redis mode: the URLs of three or more independent Redis or Valkey servers. */
+  readonly redis?: readonly string[];
+  /** Keeps applications apart that share a Postgres database or Redis servers. Default: `'default'`. */
+  readonly namespace?: string;
   /** More nodes to look for, or how to find them; one of the cluster is enough. */
   readonly join?: readonly string[] | Discovery;
   /** Buckets to start besides the default one, as names or with their storage. The list may include the default one. */
@@ -60,10 +68,11 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   readonly storage?: StorageKind;
 }
 
-/** Options whose `name` is known. */
-export type NamedOptions = QuorateOptions & { readonly name: string };
-
 const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
+  local: true,
+  postgres: true,
+  redis: true,
+  namespace: true,
   clusterSize: true,
   founders: true,
   join: true,
@@ -80,11 +89,11 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
 };
 
 /** @throws `badarg` */
-export function assertQuorateOptions(options: QuorateOptions): asserts options is NamedOptions {
+export function assertQuorateOptions(options: QuorateOptions): void {
   assertKnown(options, NAMES, 'startQuorate');
   const { name } = options;
-  if (name === undefined) throw nodeError('missing_name', {});
-  if (!isNodeName(name)) throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1', name);
+  if (name !== undefined && !isNodeName(name))
+    throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1', name);
   const { buckets, health, storage = 'disk' } = options;
   if ((storage as unknown) instanceof RedisStorage) throw nodeError('redis_as_node_storage', {});
   if (!['memory', 'disk'].includes(storage))
@@ -96,7 +105,7 @@ export function assertQuorateOptions(options: QuorateOptions): asserts options i
     );
   if (buckets !== undefined && !(Array.isArray(buckets) && buckets.every((one) => one != null)))
     throw invalidArgument('startQuorate', 'buckets', "an array such as ['sessions']", buckets);
-  assertFlags(options, ['locks', 'stopOnSignals'], 'startQuorate');
+  assertFlags(options, ['local', 'locks', 'stopOnSignals'], 'startQuorate');
   if (health !== undefined) assertHealth(health);
 }
 
@@ -108,6 +117,11 @@ function assertHealth(health: HealthListen): void {
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
     throw invalidArgument('startQuorate', 'health.port', 'a port from 0 to 65535', port);
   assertHost('startQuorate', 'health.host', host);
+}
+
+/** The options that are passed on to `LocalNode.start`. */
+export function nodeOptionsOf(options: QuorateOptions): NodeOptions {
+  return Object.fromEntries(Object.entries(options).filter(([name]) => name in NODE_OPTIONS));
 }
 
 export interface NodeBuckets {
@@ -140,7 +154,7 @@ export function nodeStorage({ storage, dataDir }: QuorateOptions): StorageKind {
   return storage ?? (dataDir === null ? 'memory' : 'disk');
 }
 
-export function loggerOf({ logger, env }: NamedOptions): Logger | false {
+export function loggerOf({ logger, env }: QuorateOptions): Logger | false {
   return logger ?? stderrLogger(env);
 }
 

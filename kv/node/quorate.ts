@@ -30,7 +30,6 @@ import {
 } from '../../runtime/internal.ts';
 import { leaveWaiting } from '../coordination/locks/acquire.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
-import { checkClusterOptions } from '../membership/options.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { Observatory } from '../observe/observatory.ts';
 import type { ObserverPage } from '../observe/observe.ts';
@@ -40,22 +39,22 @@ import type { WaitOptions } from '../operations/kv-options.ts';
 import { asListener } from '../server/as-listener.ts';
 import { hasLocks, type TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
-import { GLOBAL_NAMES_ENTRY, readLeaseMs, startNames } from './coordination.ts';
-import { finderOf, isDiscovery, keepLooking, type Finder } from './discovery.ts';
+import { GLOBAL_NAMES_ENTRY, startNames } from './coordination.ts';
+import { keepLooking, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
 import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
 import { metricsText } from './metric-families.ts';
+import { planDeployment } from './modes/select.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
 import {
   assertQuorateOptions,
   bucketsByStorage,
   loggerOf,
   nodeBuckets,
-  nodeStorage,
-  type NamedOptions,
+  nodeOptionsOf,
   type NodeBucket,
   type QuorateOptions,
 } from './quorate-options.ts';
@@ -127,37 +126,19 @@ export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate>
   assertOptions(given, 'startQuorate');
   const options: QuorateOptions = withEnvironment(given, process.env);
   assertQuorateOptions(options);
-  return startOnce(options, () => {
-    for (const event of [...explainUnknownVariables(process.env), ...explainCookie(options.cookie)])
-      writeLog(loggerOf(options), logLine(NODE_LOG, options.name, event));
-    return startNode(options);
-  });
+  return startOnce(options, () => startNode(options));
 }
 
-async function startNode(options: NamedOptions): Promise<RunningQuorate> {
-  const {
-    clusterSize,
-    founders,
-    join,
-    dataDir,
-    bootstrap,
-    replaceAfterMs,
-    buckets = [],
-    locks = true,
-    leaseMs,
-    health,
-    stopOnSignals: isStoppedBySignals = true,
-    ...more
-  } = options;
-  const { storage: _storage, ...nodeOptions } = more;
-  const storage = nodeStorage(options);
-  const looksUp = isDiscovery(join);
-  const given = { clusterSize, founders, bootstrap, replaceAfterMs, dataDir, join: looksUp ? undefined : join };
-  const checked = checkClusterOptions(options.name, given, looksUp);
+async function startNode(options: QuorateOptions): Promise<RunningQuorate> {
+  const { buckets = [], locks = true, health, stopOnSignals: isStoppedBySignals = true } = options;
   const { own, foreign } = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
-  const tree = { options: checked, buckets: own, storage, leaseMs: readLeaseMs('startQuorate', leaseMs) };
-  const finder = looksUp ? finderOf(options.name, join) : null;
+  const deployment = await planDeployment(options, process.env);
+  const { finder, store } = deployment;
+  const nodeOptions = { ...nodeOptionsOf(options), ...deployment.node };
+  const tree = { ...store, buckets: own };
   assertNodeOptions(nodeOptions, 'startQuorate');
+  const warnings = [...explainUnknownVariables(process.env), ...explainCookie(options.cookie), ...deployment.warnings];
+  for (const event of warnings) writeLog(loggerOf(options), logLine(NODE_LOG, nodeOptions.name, event));
   for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
   let running: RunningQuorate | null = null;
   const probed = {
@@ -175,7 +156,7 @@ async function startNode(options: NamedOptions): Promise<RunningQuorate> {
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, foreign, options, probes, finder);
     await running.start();
-    const stored = bucketsByStorage([...own, ...foreign], storage);
+    const stored = bucketsByStorage([...own, ...foreign], tree.storage);
     writeLog(loggerOf(options), logLine(NODE_LOG, node.name, { code: 'node_started', node: node.name, ...stored }));
     onStarted?.();
     if (options.env === undefined) stopAtEnd(running, takesSignals);
@@ -210,7 +191,7 @@ class RunningQuorate implements Quorate {
     node: LocalNode,
     tree: TreeOptions,
     foreign: readonly NodeBucket[],
-    options: NamedOptions,
+    options: QuorateOptions,
     probes: Server | null,
     finder: Finder | null,
   ) {

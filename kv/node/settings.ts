@@ -14,6 +14,9 @@ type Settings = Partial<QuorateOptions>;
 
 /** By variable, without `QUORATE_`: what it sets. */
 const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Settings>> = {
+  POSTGRES: (postgres) => ({ postgres }),
+  REDIS: (text) => ({ redis: listOf(text) }),
+  NAMESPACE: (namespace) => ({ namespace }),
   NAME: (name) => ({ name }),
   COOKIE: (cookie) => ({ cookie }),
   CLUSTER_SIZE: (text, variable) => ({ clusterSize: wholeOf(text, variable) }),

@@ -5,7 +5,7 @@
 import { inspect } from 'node:util';
 import { hasStopped } from '../../runtime/internal.ts';
 import type { LocalNode } from '../../runtime/index.ts';
-import type { NamedOptions } from './quorate-options.ts';
+import type { QuorateOptions } from './quorate-options.ts';
 
 interface Stoppable {
   readonly isStopping: boolean;
@@ -24,10 +24,10 @@ interface Started {
 const started = new Map<string, Started>();
 
 /** The running node of that name and these options, else what `start` gives. */
-export async function startOnce<T extends Stoppable>(options: NamedOptions, start: () => Promise<T>): Promise<T> {
+export async function startOnce<T extends Stoppable>(options: QuorateOptions, start: () => Promise<T>): Promise<T> {
   // Simulated nodes, and those with a network of their own, live in other worlds: there the name says nothing.
   if (options.env !== undefined || options.transport !== undefined) return start();
-  const { name } = options;
+  const { name = '' } = options;
   // at once: a node that starts again would else come behind those that were started after it
   for (const [its, { running }] of started)
     if (running !== null && hasStopped(running.node.scheduler)) started.delete(its);

@@ -130,7 +130,7 @@ class DistributionShell implements Distribution, SocketOwner {
       creation: this.creation,
       flags: ourFlags({ hidden: options.hidden ?? true }),
       hello: helloOf(silenceMs),
-      cookieOf: (peer) => this.#admission.cookies.get(peer) ?? options.cookie,
+      cookieOf: (peer) => this.#admission.cookies.get(peer) ?? this.#admission.cookies.get(name.name) ?? options.cookie,
       isReserved: (peer, side) => isReserved(this.#admission, peer, side),
       missingFlags: (flags) => missingMandatory(flags),
     };

@@ -276,8 +276,8 @@ export class LocalNode {
   }
 
   /**
-   * The cookie for connections with that node, either way, from now on; null: that of the node, as for all others. A
-   * connection that exists is not touched. As `erlang:set_cookie/2`.
+   * Sets the cookie for new connections to and from a node, as `erlang:set_cookie/2` does. With this node's own name it
+   * sets the default for all other nodes. Null undoes the setting. Existing connections are not affected.
    */
   async setCookie(node: string | Atom, cookie: string | null): Promise<void> {
     if (cookie === '' || (cookie !== null && typeof cookie !== 'string')) {

@@ -5,6 +5,7 @@ import { MessageChannel } from 'node:worker_threads';
 import { createAdmission, noteCookie, type Admission } from '../admission.ts';
 import { reportOnNode } from '../channels.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
+import { addressInName } from '../dist/port-names.ts';
 import { sleep, type TimerHandle } from '../env.ts';
 import { fromPlainError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
@@ -142,7 +143,10 @@ function networkOptions(
     ...node,
     cookie,
     hidden,
-    listen: { host: listen.host ?? defaultListenHost(options), port: listen.port ?? 0 },
+    listen: {
+      host: listen.host ?? defaultListenHost(options),
+      port: listen.port ?? addressInName(node.nodeName)?.port ?? 0,
+    },
     epmd: options.epmd ?? null,
     netTicktimeMs,
     silenceMs: silenceMsOf(options),

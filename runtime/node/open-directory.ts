@@ -6,6 +6,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { createResolveDirectory, type NodeDirectory, type ResolveNode } from '../dist/node-directory.ts';
 import { createEpmdDirectory, epmdPortOf } from '../dist/epmd-directory.ts';
 import { parseNodeName } from '../dist/node-name.ts';
+import { withPortNames } from '../dist/port-names.ts';
 import { EpmdDoor } from '../dist/epmd-proxy.ts';
 import { realEnv, type Env } from '../env.ts';
 import { runtimeError } from '../errors.ts';
@@ -28,8 +29,10 @@ export function openDirectory(
   { epmd, listen }: Pick<NetworkOptions, 'epmd' | 'listen'>,
   { env, transport }: Surroundings,
 ): NodeDirectory {
-  if (epmd !== false) return createEpmd(epmd ?? {}, env, transport, listen.host);
-  return createResolveDirectory((name) => ({ host: parseNodeName(name)?.host ?? LOOPBACK, port: listen.port }));
+  const atOwnPort = (name: string): Address => ({ host: parseNodeName(name)?.host ?? LOOPBACK, port: listen.port });
+  return withPortNames(
+    epmd === false ? createResolveDirectory(atOwnPort) : createEpmd(epmd ?? {}, env, transport, listen.host),
+  );
 }
 
 export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, listenHost: string): NodeDirectory {

@@ -14,7 +14,10 @@ import type { TlsOptions } from '../transport/certificates.ts';
 import type { Transport } from '../transport/transport.ts';
 
 export interface NodeOptions {
-  /** `name@host`, ASCII. Without it the node is not distributed: it knows no others and opens no port. */
+  /**
+   * `name@host`, in ASCII. Without a name the node is not distributed and opens no port. A node named
+   * `quorate-PORT@host` listens on that port, and other quorate nodes find it without EPMD.
+   */
   readonly name?: string;
   /** What nodes must share to connect. Needed with `name`. */
   readonly cookie?: string;

@@ -10,7 +10,7 @@ import { repositoryRoot } from './repository.ts';
 
 const folder = await stageRepository(process.argv[2] as string);
 const dist = join(folder, 'dist');
-for (const programs of ['examples', 'test/fixtures', 'test/kv/kit']) {
+for (const programs of ['examples', 'test/deployments', 'test/fixtures', 'test/kv/kit']) {
   cpSync(join(repositoryRoot, 'dist', programs), join(dist, programs), { recursive: true });
 }
 for (const entry of ['runtime', 'supervisors', 'kv']) {

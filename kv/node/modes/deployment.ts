@@ -1,0 +1,34 @@
+/** What a deployment mode derives from the options of `startQuorate`. */
+import { createServer, type AddressInfo } from 'node:net';
+import type { NodeOptions } from '../../../runtime/index.ts';
+import { nameOfAddress, realEnv } from '../../../runtime/internal.ts';
+import { randomId } from '../../server/random-id.ts';
+import type { StoreOptions } from '../cluster-tree.ts';
+import type { Finder } from '../discovery.ts';
+import type { NodeLogEvent } from '../log-messages.ts';
+
+export interface Deployment {
+  /** These override the options that the application gave. */
+  readonly node: NodeOptions & { readonly name: string };
+  readonly store: StoreOptions;
+  /** Looks for other nodes while this node runs. */
+  readonly finder: Finder | null;
+  /** These are logged before the node starts. */
+  readonly warnings: readonly NodeLogEvent[];
+}
+
+/** A name that no other node has had. It contains `port`, or else a port that is free at this moment. */
+export async function uniqueName(host: string, port = 0): Promise<string> {
+  return nameOfAddress({ host, port: port || (await freePort()) }, randomId(realEnv, 4));
+}
+
+function freePort(): Promise<number> {
+  return new Promise((resolve, reject) => {
+    // Without `exclusive`, all workers of node:cluster would be given the same port.
+    const server = createServer().once('error', reject);
+    server.listen({ host: '127.0.0.1', port: 0, exclusive: true }, () => {
+      const { port } = server.address() as AddressInfo;
+      server.close(() => resolve(port));
+    });
+  });
+}
