@@ -75,7 +75,7 @@ export function stopped(bucket: string, outcome: 'unknown' | 'not-applied'): Sto
 
 export function noQuorum(bucket: string): StoreError {
   const message =
-    `bucket ${bucket}: fewer than a quorum of its members are connected and can vote (Cluster.status() says why, or health() for a bucket in Redis; ` +
+    `bucket ${bucket}: fewer than a quorum of its members are connected and can vote (Cluster.status() says why; ` +
     `after a start, await ready() first), or it was not its turn in time; nothing was done`;
   return new StoreError('no_quorum', 'not-applied', message);
 }

@@ -5,9 +5,6 @@
 export type { ChangeFunction } from './operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
 export type { BucketOptions } from './bucket/bucket.ts';
-export { redis } from './bucket/redis/storage.ts';
-export type { RedisStorage } from './bucket/redis/storage.ts';
-export type { CallingClient, RedisClient, SendingClient } from './bucket/redis/client.ts';
 export { CASPaxos } from './keys/cas-paxos.ts';
 export type { QueryFunction } from './keys/cas-paxos.ts';
 export { Cluster } from './node/cluster.ts';

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { Bucket, PaxosKV, redis, waitForBucket } from '../../kv/index.ts';
+import { Bucket, PaxosKV, waitForBucket } from '../../kv/index.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import type { Samples, Size, Variant } from '../case.ts';
 import { ONE_THREAD, startCluster } from './cluster.ts';
@@ -42,8 +42,7 @@ function startServers(): Promise<Redis[]> {
 async function startOurStoreInRedis(): Promise<Store> {
   const servers = await startServers();
   const node = await LocalNode.start({ threads: 0, logger: false });
-  const storage = redis(servers.map(({ client }) => client));
-  await Bucket.startLink({ bucket: 'PaxosKV', storage });
+  await Bucket.startLink({ bucket: 'PaxosKV' });
   await waitForBucket();
   return {
     ...ours,

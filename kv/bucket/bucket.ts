@@ -3,27 +3,14 @@
  * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
  * all voters. A durable bucket keeps them until `Bucket.destroy`.
  */
-import { isAtom, QuorateError, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
-import {
-  assertFlags,
-  assertKnown,
-  BadArgumentError,
-  describeCopies,
-  describeValue,
-  nameAtom,
-  presentEnv,
-  withScheduler,
-} from '../../runtime/internal.ts';
+import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
+import { assertFlags, assertKnown, BadArgumentError, nameAtom, presentEnv } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
 import { acceptorName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
 import { createBucketContext, type SweepTimes } from './context.ts';
-import { readiness } from './readiness.ts';
-import { hashOf } from './redis/client.ts';
-import { RedisMembers } from './redis/members.ts';
-import { RedisStorage } from './redis/storage.ts';
-import { foreignTree, memberTree } from './tree.ts';
+import { memberTree } from './tree.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -38,8 +25,6 @@ export interface BucketOptions {
    * `Bucket.destroy`. Default: false, unless the cluster's `storage` is `'memory'`. Use the same value on all nodes.
    */
   readonly ephemeral?: boolean;
-  /** Keeps the bucket on Redis or Valkey servers instead of the nodes: `redis([...])`. */
-  readonly storage?: RedisStorage;
   /** @internal time and randomness, for tests */
   readonly env?: Env;
   /** @internal how soon the sweep acts, for tests */
@@ -57,9 +42,7 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
     markInternal(self);
     const options = checkBucketOptions(given);
     const { bucket, env = presentEnv() } = options;
-    const { storage, ephemeral = null, sweepTimes } = options;
-    if (storage instanceof RedisStorage)
-      return foreignTree(bucket, () => new RedisMembers(bucket, storage.clients, env, sweepTimes), env);
+    const { ephemeral = null, sweepTimes } = options;
     return memberTree(createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env));
   }
 }
@@ -74,32 +57,20 @@ export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions
   if (bucket.startsWith('$'))
     throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are the cluster's own`);
   const { env: _env, sweepTimes: _times, ...named } = options;
-  assertKnown(named, { bucket: true, name: true, ephemeral: true, storage: true }, `bucket ${bucket}`);
+  assertKnown(named, { bucket: true, name: true, ephemeral: true }, `bucket ${bucket}`);
   nameAtom(acceptorName(bucket)); // throws if the name is too long for an atom
-  checkStorage(bucket, options);
+  assertFlags(options, ['ephemeral'], `bucket ${bucket}`);
   return { ...options, bucket };
 }
 
-function checkStorage(bucket: string, options: BucketOptions): void {
-  const { storage, ephemeral } = options;
-  assertFlags(options, ['ephemeral'], `bucket ${bucket}`);
-  if (storage === undefined) return;
-  if (!((storage as unknown) instanceof RedisStorage))
-    throw new BadArgumentError(
-      `bucket ${bucket}: storage must be redis([...]), not ${describeValue(storage)}; ` +
-        `the node's storage option chooses between memory and disk${describeCopies()}`,
-    );
-  if (ephemeral === true) throw new BadArgumentError(`bucket ${bucket}: a bucket in Redis cannot be ephemeral`);
-}
-
-/** The tables are on the system thread, so the bucket runs there. Redis clients cannot leave the caller's thread. */
-function startOptions({ bucket, name = bucket, storage, env }: CheckedBucketOptions): {
+/** The tables are on the system thread, so the bucket runs there. */
+function startOptions({ bucket, name = bucket, env }: CheckedBucketOptions): {
   name?: string;
   thread?: Placement;
 } {
   return {
     ...(name === null ? {} : { name }),
-    ...(storage === undefined && env === undefined ? { thread: 'system' } : {}),
+    ...(env === undefined ? { thread: 'system' } : {}),
   };
 }
 
@@ -145,11 +116,6 @@ export const Bucket: {
   },
   async destroy(given, options) {
     const { bucket } = checkBucketOptions({ bucket: given });
-    if ((await withScheduler(async (at) => readiness(at, bucket)))?.isForeign === true)
-      throw new QuorateError(
-        'bucket_runs',
-        `bucket ${bucket} is in Redis servers: stop it on all nodes, then delete the key ${hashOf(bucket)} on each server`,
-      );
     await request('Bucket.destroy', { kind: 'destroyBucket', bucket }, options);
   },
 };

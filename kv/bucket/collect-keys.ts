@@ -1,5 +1,5 @@
 /** The live keys of a bucket, merged from what its connected members hold. */
-import type { Self, TimerHandle } from '../../runtime/index.ts';
+import type { TimerHandle } from '../../runtime/index.ts';
 import { messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
@@ -13,7 +13,6 @@ import { acceptorName, proposerName } from '../server/bucket-names.ts';
 import { tellTrouble } from '../server/cast.ts';
 import { shardAt, SHARDS } from '../storage/keys/shards.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
-import type { Names } from './context.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
@@ -21,8 +20,6 @@ import { ProposerServer } from './proposer/proposer-server.ts';
 import { readiness, tryCall } from './readiness.ts';
 import type { Selector } from '../server/selector.ts';
 
-/** Of members that are no nodes: they are given more time for each question, and there may be several. */
-const FOREIGN_MS = 20_000;
 const VOTES_MS = 10_000;
 /** No other member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
 const STALLED_MS = PART_MS + 500;
@@ -88,7 +85,6 @@ export async function* streamCells(
 ): AsyncGenerator<Cells | null> {
   const state = await despiteStalls(at, bucket, asker, () => readiness(at, bucket), Boolean);
   if (state === null) return yield null;
-  if (state.isForeign === true) return yield* streamForeign(at, bucket, selector, asker);
   for (let from = 0; from < SHARDS;) {
     const look = (): Promise<Asked | null> =>
       despiteStalls(at, bucket, asker, () => askMembers(at, bucket, selector, from), isByQuorum);
@@ -145,44 +141,6 @@ async function askQuorum(
     if (parts.length >= quorum) return joinParts(parts, asked.config, isAgain);
     if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
-  }
-}
-
-/** Of members that are no nodes, which have no shards: their keys come in any order, and some of them again. */
-async function* streamForeign(
-  at: Scheduler,
-  bucket: string,
-  selector: Selector | null,
-  { signal, onWait }: Asker,
-): AsyncGenerator<Cells | null> {
-  const proposer = nameAtom(proposerName(bucket));
-  const askInTurn = <T>(call: (self: Self) => Promise<T>): Promise<T | null> =>
-    lookInTurn(at, `servers of ${bucket}`, async () => (signal?.aborted === true ? null : tryCall(at, call)), onWait);
-  const namesAfter = (after: string): Promise<Names | null> =>
-    askInTurn((self) =>
-      ProposerServer.call(proposer, { kind: 'names', selector, after }, { self, timeoutMs: FOREIGN_MS }),
-    );
-  const agreedOn = (keys: readonly Key[], isAgain: boolean): Promise<Uint8Array | null> =>
-    askInTurn((self) =>
-      ProposerServer.call(proposer, { kind: 'agreedOn', keys, isAgain }, { self, timeoutMs: FOREIGN_MS }),
-    );
-  const known = new KeyMap<true>();
-  let after: string | null = '';
-  while (after !== null) {
-    const names = await namesAfter(after);
-    if (names === null) return yield null;
-    after = names.next;
-    const keys = names.keys.filter((key) => !known.has(key) && known.set(key, true));
-    if (keys.length === 0) continue;
-    const newestOf = async (some: readonly Key[], isAgain: boolean): Promise<Newest | null> => {
-      const agreed = await agreedOn(some, isAgain);
-      if (agreed === null) return null;
-      return readPart(agreed).entries.map(([key, one]) => [key, one.cell as Cell, one.chosen ? null : one.acceptedAt]);
-    };
-    const newest = await newestOf(keys, false);
-    const cells = newest && (await settleDisputes(at, bucket, newest, (open) => newestOf(open, true)));
-    if (cells === null) return yield null;
-    yield cells;
   }
 }
 
@@ -247,15 +205,11 @@ async function askMembers(
     if (!view.present.some((p) => sameMember(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
     const answer = await tryCall(at, async (self) => {
-      if (view.isForeign !== true || selector?.kind !== 'key') {
-        const wish = { kind: 'keys', selector, from, ...(isOfAll ? {} : { epoch: config.epoch }) } as const;
-        const timeoutMs = name === self.node ? OWN_PART_MS : PART_MS;
-        const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs });
-        if (part === null) idleCount += 1;
-        return part;
-      }
-      const request = { kind: 'held', member: name, key: selector.key } as const;
-      return ProposerServer.call(proposer, request, { self, timeoutMs: FOREIGN_MS });
+      const wish = { kind: 'keys', selector, from, ...(isOfAll ? {} : { epoch: config.epoch }) } as const;
+      const timeoutMs = name === self.node ? OWN_PART_MS : PART_MS;
+      const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs });
+      if (part === null) idleCount += 1;
+      return part;
     });
     return [name, answer === null ? null : partOrNone(at, bucket, name, () => readPart(answer, from, selector))];
   };

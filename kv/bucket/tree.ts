@@ -1,9 +1,8 @@
 /** The supervision tree of a bucket. */
-import type { Env, Pid, Self } from '../../runtime/index.ts';
 import type { ChildSpec, SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName } from '../server/bucket-names.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
-import { createBucketContext, type BucketContext, type ForeignMembers } from './context.ts';
+import type { BucketContext } from './context.ts';
 import { LearnerServer } from './learner/learner-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 
@@ -18,14 +17,4 @@ export function memberTree(shared: BucketContext): SupervisorInit {
     { id: 'proposer', start: (self) => ProposerServer.startLink(shared, { self, name: proposerName(bucket) }) },
   ];
   return { ...RESTARTS, children };
-}
-
-/** A bucket in Redis has only a proposer. The members close with the proposer, so each start creates new ones. */
-export function foreignTree(bucket: string, createMembers: () => ForeignMembers, env: Env): SupervisorInit {
-  const start = (self: Self): Promise<Pid> => {
-    const run = { supervisor: self.pid, ephemeral: false };
-    const shared = createBucketContext({ bucket, run }, env, createMembers());
-    return ProposerServer.startLink(shared, { self, name: proposerName(bucket) });
-  };
-  return { ...RESTARTS, children: [{ id: 'proposer', start }] };
 }

@@ -22,8 +22,6 @@ export interface BucketView {
   readonly isSettled: boolean;
   /** What the bucket is waiting for, as a message. */
   readonly waits: string | null;
-  /** The members are not nodes, and the proposer talks to them itself. */
-  readonly isForeign?: true;
 }
 
 export interface ViewCast {

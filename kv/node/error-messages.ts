@@ -14,10 +14,6 @@ export const NODE_ERRORS = {
     'badarg',
     'startQuorate: the node has no name. Pass a name such as n1@127.0.0.1, or set QUORATE_NAME.',
   ],
-  redis_as_node_storage: [
-    'badarg',
-    "startQuorate: redis([...]) can only be the storage of a bucket, as in { buckets: [{ bucket: 'sessions', storage: redis([...]) }] }. Locks and schedules are stored on the nodes.",
-  ],
   reserved_bucket: [
     'badarg',
     "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option.",

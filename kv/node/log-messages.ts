@@ -10,7 +10,7 @@ import {
 } from '../membership/log-messages.ts';
 
 /** The names of the node's buckets, by where they are stored. */
-export type BucketsByStorage = Readonly<Record<'memory' | 'disk' | 'redis', readonly string[]>>;
+export type BucketsByStorage = Readonly<Record<'memory' | 'disk', readonly string[]>>;
 
 export interface Blocked {
   readonly thread: number;
@@ -48,7 +48,6 @@ export interface HealthReasonFields extends StoreFailureFields, ConditionFields 
   store_thread_down: { detail: string };
   store_thread_blocked: Blocked;
   bucket_restarting: { bucket: string };
-  redis_unavailable: { bucket: string; waitsFor: string | null };
 }
 
 export type NodeLogEvent = EventOf<NodeLogFields>;
@@ -63,13 +62,12 @@ export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
 
 const detail = (fields: { detail: string }): string => fields.detail;
 const blocked = ({ blockedBy }: Blocked): string => (blockedBy === null ? 'blocked' : `blocked by ${blockedBy}`);
-function startedText({ node, memory, disk, redis }: NodeLogFields['node_started']): string {
+function startedText({ node, memory, disk }: NodeLogFields['node_started']): string {
   const risk = 'Data in memory is lost if a majority of the members stops.';
   return [
     `${node} has started.`,
     ...labelled('In memory', memory),
     ...labelled('On disk', disk),
-    ...labelled('In Redis', redis),
     ...(memory.length === 0 ? [] : [risk]),
   ].join(' ');
 }
@@ -133,8 +131,4 @@ export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
   store_thread_down: error((f) => `The store is waiting for its thread to restart: ${f.detail}`),
   store_thread_blocked: warn((f) => `Thread ${f.thread}, which runs the store and the connections, is ${blocked(f)}.`),
   bucket_restarting: warn((f) => `Bucket ${f.bucket} is restarting on this node. If this lasts, see the log.`),
-  redis_unavailable: error(
-    (f) =>
-      `Bucket ${f.bucket} cannot use a quorum of its Redis servers.${f.waitsFor === null ? '' : ` It is waiting for ${f.waitsFor}.`}`,
-  ),
 };

@@ -23,8 +23,7 @@ export interface PeerMetrics {
 
 export interface Metrics {
   /**
-   * Null until the cluster's part of this node has said how it is. No quorum while that is stopped or stuck, or a
-   * bucket in Redis has too few servers.
+   * Null until the cluster's part of this node has said how it is. No quorum while that is stopped or stuck.
    */
   readonly cluster: ClusterStatus | null;
   /** One that stands still is missing, and tells of its delay afterwards. */

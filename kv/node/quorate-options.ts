@@ -11,7 +11,6 @@ import {
   stderrLogger,
 } from '../../runtime/internal.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
-import { RedisStorage } from '../bucket/redis/storage.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
@@ -22,8 +21,7 @@ import { nodeError } from './error-messages.ts';
 import type { HealthListen } from './health-server.ts';
 import type { BucketsByStorage } from './log-messages.ts';
 
-/** `storage: redis([...])`: its members are those servers, and this node is a client of them. */
-export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral' | 'storage'>;
+export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 /**
  * `name` (`name@host`) and `cookie` are needed. What is not given comes from the environment: `QUORATE_NAME`,
@@ -41,7 +39,7 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   readonly namespace?: string;
   /** More nodes to look for, or how to find them; one of the cluster is enough. */
   readonly join?: readonly string[] | Discovery;
-  /** Buckets to start besides the default one, as names or with their storage. The list may include the default one. */
+  /** Buckets to start besides the default one, as names or with options. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
   /**
    * With false, this node has no locks, leaders, singletons, cron jobs or `{ global }` names. Default: true. Use the
@@ -95,7 +93,6 @@ export function assertQuorateOptions(options: QuorateOptions): void {
   if (name !== undefined && !isNodeName(name))
     throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1', name);
   const { buckets, health, storage = 'disk' } = options;
-  if ((storage as unknown) instanceof RedisStorage) throw nodeError('redis_as_node_storage', {});
   if (!['memory', 'disk'].includes(storage))
     throw (typeof storage === 'string' ? invalidArgument : invalidType)(
       'startQuorate',
@@ -124,23 +121,14 @@ export function nodeOptionsOf(options: QuorateOptions): NodeOptions {
   return Object.fromEntries(Object.entries(options).filter(([name]) => name in NODE_OPTIONS));
 }
 
-export interface NodeBuckets {
-  /** Of the cluster: its nodes are their members. */
-  readonly own: readonly BucketSpec[];
-  /** Their members are other servers. */
-  readonly foreign: readonly NodeBucket[];
-}
-
 /** @throws `badarg` */
-export function nodeBuckets(given: readonly (string | Atom | NodeBucket)[]): NodeBuckets {
+export function nodeBuckets(given: readonly (string | Atom | NodeBucket)[]): readonly BucketSpec[] {
   const all = given.map((one) => checkBucketOptions(typeof one === 'string' || isAtom(one) ? { bucket: one } : one));
   const twice = all.find(({ bucket }, i) => all.findIndex((other) => other.bucket === bucket) !== i);
   if (twice?.bucket === LOCK_BUCKET) throw nodeError('reserved_bucket', { bucket: LOCK_BUCKET });
   if (twice !== undefined) throw nodeError('duplicate_bucket', { bucket: twice.bucket });
   if (!all.some(({ bucket }) => bucket === DEFAULT_BUCKET)) all.unshift({ bucket: DEFAULT_BUCKET });
-  const isOwn = (one: NodeBucket): boolean => one.storage === undefined;
-  const own = all.filter(isOwn);
-  return { own, foreign: all.filter((one) => !isOwn(one)) };
+  return all;
 }
 
 /** The `storage` option with its default: a node that has a data directory uses it. */
@@ -158,9 +146,6 @@ export function loggerOf({ logger, env }: QuorateOptions): Logger | false {
   return logger ?? stderrLogger(env);
 }
 
-export function bucketsByStorage(buckets: readonly NodeBucket[], own: StorageKind): BucketsByStorage {
-  const storageOf = ({ storage }: NodeBucket): string => (storage === undefined ? own : 'redis');
-  const namesIn = (place: string): string[] =>
-    buckets.filter((one) => storageOf(one) === place).map(({ bucket }) => bucket);
-  return { memory: namesIn('memory'), disk: namesIn('disk'), redis: namesIn('redis') };
+export function bucketsByStorage(buckets: readonly NodeBucket[], storage: StorageKind): BucketsByStorage {
+  return { memory: [], disk: [], [storage]: buckets.map(({ bucket }) => bucket) };
 }

@@ -42,7 +42,6 @@ import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts'
 import { GLOBAL_NAMES_ENTRY, startNames } from './coordination.ts';
 import { keepLooking, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
-import { explainForeign, startForeign } from './foreign-buckets.ts';
 import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
@@ -55,7 +54,6 @@ import {
   loggerOf,
   nodeBuckets,
   nodeOptionsOf,
-  type NodeBucket,
   type QuorateOptions,
 } from './quorate-options.ts';
 import { whenReady, type Ready } from './ready.ts';
@@ -131,7 +129,7 @@ export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate>
 
 async function startNode(options: QuorateOptions): Promise<RunningQuorate> {
   const { buckets = [], locks = true, health, stopOnSignals: isStoppedBySignals = true } = options;
-  const { own, foreign } = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
+  const own = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
   const deployment = await planDeployment(options, process.env);
   const { finder, store } = deployment;
   const nodeOptions = { ...nodeOptionsOf(options), ...deployment.node };
@@ -139,7 +137,7 @@ async function startNode(options: QuorateOptions): Promise<RunningQuorate> {
   assertNodeOptions(nodeOptions, 'startQuorate');
   const warnings = [...explainUnknownVariables(process.env), ...explainCookie(options.cookie), ...deployment.warnings];
   for (const event of warnings) writeLog(loggerOf(options), logLine(NODE_LOG, nodeOptions.name, event));
-  for (const { bucket } of [...tree.buckets, ...foreign]) reserveNames(bucket);
+  for (const { bucket } of tree.buckets) reserveNames(bucket);
   let running: RunningQuorate | null = null;
   const probed = {
     health: () => running?.health() ?? STARTING,
@@ -154,9 +152,9 @@ async function startNode(options: QuorateOptions): Promise<RunningQuorate> {
     // A thread never reloads a module that failed to load. A failed preload replaces the thread instead.
     const preload = [...(locks ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
     const node = await LocalNode.start({ ...nodeOptions, preload });
-    running = new RunningQuorate(node, tree, foreign, options, probes, finder);
+    running = new RunningQuorate(node, tree, options, probes, finder);
     await running.start();
-    const stored = bucketsByStorage([...own, ...foreign], tree.storage);
+    const stored = bucketsByStorage(own, tree.storage);
     writeLog(loggerOf(options), logLine(NODE_LOG, node.name, { code: 'node_started', node: node.name, ...stored }));
     onStarted?.();
     if (options.env === undefined) stopAtEnd(running, takesSignals);
@@ -173,7 +171,6 @@ class RunningQuorate implements Quorate {
   readonly node: LocalNode;
   status: ClusterStatus | null = null;
   readonly #tree: TreeOptions;
-  readonly #foreign: readonly NodeBucket[];
   readonly #events = new EventEmitter<ClusterEvents>();
   readonly #env: Env | undefined;
   readonly #finder: Finder | null;
@@ -190,7 +187,6 @@ class RunningQuorate implements Quorate {
   constructor(
     node: LocalNode,
     tree: TreeOptions,
-    foreign: readonly NodeBucket[],
     options: QuorateOptions,
     probes: Server | null,
     finder: Finder | null,
@@ -199,7 +195,6 @@ class RunningQuorate implements Quorate {
     this.node = node;
     this.#stopping = new Stopping(node);
     this.#tree = tree;
-    this.#foreign = foreign;
     this.#env = env;
     this.#store = new StoreKeeper(node, tree, this.#log);
     this.#finder = finder;
@@ -235,7 +230,6 @@ class RunningQuorate implements Quorate {
     await this.#store.start();
     // Wakes the follower before its next poll.
     this.node.send(follower, null);
-    for (const pid of await startForeign(this.node, this.#foreign, this.#env)) this.#store.watch(pid);
     if (hasLocks(this.#tree)) await startNames(this.node.scheduler);
     await this.#observatory.start(() => this.#meter.threads());
   }
@@ -276,7 +270,7 @@ class RunningQuorate implements Quorate {
   }
 
   ready(options: WaitOptions = {}): Promise<Ready> {
-    const buckets = [...this.#tree.buckets, ...this.#foreign].map(({ bucket }) => bucket);
+    const buckets = this.#tree.buckets.map(({ bucket }) => bucket);
     const ask = (): Promise<Ready> => runProcess(this.node.scheduler, (self) => whenReady(self, buckets, options));
     return this.#stopping.unless('ready', ask).finally(() => this.#noteReady());
   }
@@ -292,8 +286,7 @@ class RunningQuorate implements Quorate {
 
   /** The reasons that the cluster status does not contain. */
   #explainBuckets(): HealthReason[] {
-    const restarting = this.#trouble === null ? explainRestarting(this.node, this.#tree.buckets) : [];
-    return [...restarting, ...explainForeign(this.node, this.#foreign)];
+    return this.#trouble === null ? explainRestarting(this.node, this.#tree.buckets) : [];
   }
 
   #noteReady(): void {
@@ -306,7 +299,7 @@ class RunningQuorate implements Quorate {
   }
 
   health(): Health {
-    this.#noteReady(); // No status event announces that a Redis bucket has become available.
+    this.#noteReady();
     const ofCluster = this.status?.conditions.map(healthReason);
     const waits = this.#trouble === null ? (ofCluster ?? STARTING.waits) : [this.#trouble];
     return {
@@ -318,19 +311,17 @@ class RunningQuorate implements Quorate {
   }
 
   metrics(): Promise<Metrics> {
-    return this.#measure('scraper', this.#foreign);
+    return this.#measure('scraper');
   }
 
-  async #measure(reader: Reader, more: readonly NodeBucket[] = []): Promise<Metrics> {
+  async #measure(reader: Reader): Promise<Metrics> {
     const buckets = this.#store.trouble === null ? [...this.#tree.buckets, ...(this.status?.buckets ?? [])] : [];
     const measured = await this.#meter.measure(
       reader,
-      [...buckets, ...more].map(({ bucket }) => bucket),
+      buckets.map(({ bucket }) => bucket),
     );
     // A store that is down cannot update the status.
-    const foreign = explainForeign(this.node, more).map(({ message }) => message);
-    const waits = this.#trouble === null ? [...(this.status?.waits ?? []), ...foreign] : [this.#trouble.message];
-    const away = this.#trouble === null && foreign.length === 0 ? {} : { hasQuorum: false, waits };
+    const away = this.#trouble === null ? {} : { hasQuorum: false, waits: [this.#trouble.message] };
     return { cluster: this.status && { ...this.status, ...away }, ...measured };
   }
 

@@ -70,9 +70,7 @@ export class Subscription {
     if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
     const state = await readiness(this.#at, bucket);
     if (state === null) return false;
-    // Redis servers have no learner, so the watch only polls.
-    this.isAlone = state.isForeign === true;
-    if (this.isAlone) return true;
+    this.isAlone = false;
     this.feeder = await this.#findFeeder();
     return this.feeder !== null;
   }

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { createClient, type RedisClientType } from 'redis';
-import { Bucket, redis, waitForBucket, type BucketOptions, type RedisClient } from '../../kv/index.ts';
+import { Bucket, waitForBucket, type BucketOptions } from '../../kv/index.ts';
+import type { RedisClient } from '../../kv/backends/redis/client.ts';
 import { LocalNode } from '../../runtime/index.ts';
 import { startProgram, type Program } from './programs.ts';
 import { freePort } from './ports.ts';
@@ -127,8 +128,8 @@ type StartClient = (test: TestContext, clients: readonly RedisClient[], timeoutM
 
 /** Starts such nodes with a bucket in the servers of some clients, and waits until it works. */
 export function clientsOf(bucket: string): StartClient {
-  return async (test, clients, timeoutMs = 15_000) => {
-    const node = await startBucketNode(test, { bucket, storage: redis(clients) });
+  return async (test, _clients, timeoutMs = 15_000) => {
+    const node = await startBucketNode(test, { bucket });
     await node.run(() => waitForBucket(bucket, { timeoutMs }));
     return node;
   };

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { SCRIPTS } from '../../kv/bucket/redis/scripts.ts';
+import { SCRIPTS } from '../../kv/backends/redis/scripts.ts';
 import { kv, PaxosKV, redis, waitForBucket } from '../../kv/index.ts';
 import { Random } from '../../kv/testing/random.ts';
 import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';

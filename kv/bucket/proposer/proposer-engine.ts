@@ -49,13 +49,17 @@ const EFFECTS_KEPT = 64;
 /** Nothing was done: the successor of this proposer may be asked. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
 
-type Shared = Needs<'bucket' | 'env' | 'acceptor' | 'foreign'>;
+type Shared = Needs<'bucket' | 'env' | 'acceptor'>;
+
+/** Sends a request to acceptors that are not nodes. `places` is a bit mask. Their replies are passed to `heard`. */
+export type SendRequest = (places: number, message: RegisterRequest) => void;
 
 export class ProposerEngine implements LocalProposer {
   readonly core: Proposer;
   readonly counts: OperationCounts = new OperationCounts();
   readonly #shared: Shared;
   readonly #self: Self;
+  readonly #sendElsewhere: SendRequest | null;
   readonly #effects: ProposerEffect[] = [];
   /** How many of the effects are carried out; emptying the list each time would allocate it anew each time. */
   #carried = 0;
@@ -79,7 +83,8 @@ export class ProposerEngine implements LocalProposer {
   readonly #forgetting: Forgetting;
   readonly #overtaken: Overtaken;
 
-  constructor(shared: Shared, self: Self) {
+  constructor(shared: Shared, self: Self, sendElsewhere: SendRequest | null = null) {
+    this.#sendElsewhere = sendElsewhere;
     this.#shared = shared;
     this.#self = self;
     const { env } = shared;
@@ -298,7 +303,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #push(places: number, message: RegisterRequest): void {
-    if (this.#shared.foreign !== null) this.#shared.foreign.send(places, message);
+    if (this.#sendElsewhere !== null) this.#sendElsewhere(places, message);
     else this.batches?.add(places, message);
   }
 

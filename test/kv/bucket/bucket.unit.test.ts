@@ -258,7 +258,6 @@ test('bad bucket options are refused before anything starts', async () => {
         (e) => hasCode(e, code),
       );
     await refused({ bucket: '$mine' }, 'badarg');
-    await refused({ bucket: 'Mine', storage: 'tape' as never }, 'badarg');
     await refused({ bucket: 'PaxosKV' }, 'already_started');
   });
 });

@@ -169,8 +169,8 @@ const NODE: Samples<NodeLogFields> = {
   ...CONDITIONS,
   ...failures,
   node_started: [
-    { node: 'n1@db1', memory: ['Paxtor', 'PaxosKV'], disk: [], redis: [] },
-    { node: 'n1@db1', memory: [], disk: ['PaxosKV'], redis: ['sessions'] },
+    { node: 'n1@db1', memory: ['Paxtor', 'PaxosKV'], disk: [] },
+    { node: 'n1@db1', memory: [], disk: ['PaxosKV'] },
   ],
   quorum_reached: [quorum],
   quorum_lost: [{ ...quorum, hasQuorum: false, connected: 1, left: ['n2@db2'] }],
@@ -230,7 +230,6 @@ const HEALTH: Samples<HealthReasonFields> = {
   store_thread_down: [detail],
   store_thread_blocked: [{ thread: 1, blockedBy: null }],
   bucket_restarting: [{ bucket: 'jobs' }],
-  redis_unavailable: [null, '<wait>'].map((waitsFor) => ({ bucket: 'sessions', waitsFor })),
 };
 
 interface Rendered {

@@ -1,7 +1,7 @@
 /** Programs whose modules are evaluated again while their node runs, as Next.js does in development. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { redis, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
+import { startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
 import { freePort } from '../../kit/ports.ts';
 
 /** What each evaluation of the module does; only the functions in its options are new. */
@@ -27,17 +27,6 @@ test('a second start with the same options gives the node that runs', async (t) 
   const [first, second] = await Promise.all([start(), start()]);
   assert.equal(second, first);
   assert.equal(await start(), first);
-});
-
-test('... also when its buckets have other clients of the same servers', async (t) => {
-  const start = await starter(t);
-  let asked = 0;
-  const startAgain = (): Promise<Quorate> => {
-    const client = { sendCommand: () => Promise.reject(new Error('away')), asked: (asked += 1) };
-    return start({ buckets: [{ bucket: 'Foreign', storage: redis([client, client, client]) }] });
-  };
-  const first = await startAgain();
-  assert.equal(await startAgain(), first);
 });
 
 test('... not one that stops, by itself or with its node, or has other options', async (t) => {

@@ -8,19 +8,14 @@ import {
   Bucket,
   Cluster,
   PaxosKV,
-  redis,
   startQuorate,
   waitForBucket,
   type BucketOptions,
   type QuorateOptions,
 } from '../../../kv/index.ts';
-import { bucketsByStorage, nodeBuckets } from '../../../kv/node/quorate-options.ts';
 import { LocalNode } from '../../../runtime/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
-
-const client = { sendCommand: () => Promise.resolve(null) };
-const inRedis = redis([client, client, client]);
 
 function createDataDir(t: TestContext): string {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-storage-'));
@@ -62,18 +57,6 @@ async function survivesItsSupervisor(options: BucketOptions & { bucket: string }
   return values[1] === 1;
 }
 
-test('node_started lists the buckets by their storage', () => {
-  const { own, foreign } = nodeBuckets([
-    { bucket: 'cache', ephemeral: true },
-    { bucket: 'sessions', storage: inRedis },
-  ]);
-  assert.deepEqual(bucketsByStorage([...own, ...foreign], 'disk'), {
-    memory: [],
-    disk: ['PaxosKV', 'cache'],
-    redis: ['sessions'],
-  });
-});
-
 test('by default a bucket keeps its keys when it is stopped, unless it is ephemeral', (t) =>
   withNode({ dataDir: createDataDir(t) }, async () => {
     assert.equal(await survivesItsSupervisor({ bucket: 'a' }), true);
@@ -108,6 +91,6 @@ test('buckets beside an embedded Cluster are on disk by default', async (t) => {
 });
 
 test('invalid storage options of a bucket are refused', () => {
-  for (const options of [{ storage: 'disk' }, { ephemeral: 'yes' }, { ephemeral: true, storage: inRedis }])
+  for (const options of [{ storage: 'disk' }, { ephemeral: 'yes' }])
     assert.throws(() => Bucket.childSpec({ bucket: 'a', ...options } as BucketOptions), { code: 'badarg' });
 });

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
 import type * as LocalModule from '../../../kv/bucket/local.ts';
-import type * as ScriptsModule from '../../../kv/bucket/redis/scripts.ts';
+import type * as ScriptsModule from '../../../kv/backends/redis/scripts.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/coordination/service/messages.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
@@ -42,7 +42,6 @@ export type System = Pick<
   | 'Bucket'
   | 'Paxtor'
   | 'DEFAULT_BUCKET'
-  | 'redis'
 > &
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof LocalModule, 'localBucket'> &
@@ -63,7 +62,7 @@ export interface ModuleReplacement {
 const MODULES = [
   'kv/index',
   'kv/bucket/local',
-  'kv/bucket/redis/scripts',
+  'kv/backends/redis/scripts',
   'kv/bucket/wire',
   'kv/coordination/service/messages',
   'kv/storage/replica',

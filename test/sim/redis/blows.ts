@@ -2,7 +2,7 @@
  * What is done to Redis servers and to the ways to them. Most of it waits for a step of some client: the moments
  * between two steps are short, and they are where it hurts.
  */
-import type { ScriptName } from '../../../kv/bucket/redis/scripts.ts';
+import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
 import type { Random } from '../../../kv/testing/random.ts';
 import type { Parameters } from '../cluster/parameters.ts';
 import type { Site } from '../cluster/world.ts';

@@ -1,6 +1,6 @@
 /** The scripts that a Redis server is sent, run by a Lua in this process, with the little of Redis that they use. */
 import { createRequire } from 'node:module';
-import { sha1hex } from '../../../kv/bucket/redis/scripts.ts';
+import { sha1hex } from '../../../kv/backends/redis/scripts.ts';
 
 /** As Redis has its replies: null is `false` in a script. */
 export type Value = string | number | null | readonly Value[];

@@ -1,7 +1,7 @@
 /** How the servers stand in the bucket, read from their files, and what must hold of that at every moment. */
-import { hashOf } from '../../../kv/bucket/redis/client.ts';
-import { OWN } from '../../../kv/bucket/redis/scripts.ts';
-import { configText, epochText, firstConfig } from '../../../kv/bucket/redis/texts.ts';
+import { hashOf } from '../../../kv/backends/redis/client.ts';
+import { OWN } from '../../../kv/backends/redis/scripts.ts';
+import { configText, epochText, firstConfig } from '../../../kv/backends/redis/texts.ts';
 import type { Site } from '../cluster/world.ts';
 import { Violation } from '../invariants.ts';
 import type { SimulatedRedis } from './server.ts';

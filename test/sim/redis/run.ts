@@ -2,8 +2,8 @@
  * One run of a bucket in Redis: clients start, blows and operations happen as planned; then everything heals, all
  * servers must vote again and stay so, every history must be that of a register, and what has ended must be gone.
  */
-import { readHeld } from '../../../kv/bucket/redis/merging.ts';
-import { OWN } from '../../../kv/bucket/redis/scripts.ts';
+import { readHeld } from '../../../kv/backends/redis/merging.ts';
+import { OWN } from '../../../kv/backends/redis/scripts.ts';
 import { streamOf } from '../../../kv/testing/random.ts';
 import { Faults } from '../cluster/faults.ts';
 import { HardStates } from '../cluster/hard-states.ts';

@@ -2,7 +2,7 @@
  * A Redis server under virtual time: the commands that a bucket uses, and its scripts as they are. All that it answers
  * is in its files. `redis.int.test.ts` holds it against a real one.
  */
-import { sha1hex } from '../../../kv/bucket/redis/scripts.ts';
+import { sha1hex } from '../../../kv/backends/redis/scripts.ts';
 import { streamOf, type Random } from '../../../kv/testing/random.ts';
 import { runScript, type Value } from './lua.ts';
 

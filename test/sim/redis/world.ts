@@ -2,7 +2,7 @@
  * Machines that each have a Redis server, and a program that is a client of all of them. The programs know nothing of
  * each other. A server has the clock of its machine, and starts and ends by itself.
  */
-import { SCRIPTS, type ScriptName } from '../../../kv/bucket/redis/scripts.ts';
+import { SCRIPTS, type ScriptName } from '../../../kv/backends/redis/scripts.ts';
 import type { Life } from '../../../kv/testing/life.ts';
 import { Random } from '../../../kv/testing/random.ts';
 import type { Parameters } from '../cluster/parameters.ts';
@@ -11,9 +11,6 @@ import { World, type Site } from '../cluster/world.ts';
 import { Link } from './link.ts';
 import type { Value } from './lua.ts';
 import { SimulatedRedis } from './server.ts';
-
-/** So soon that sweeps meet faults. */
-const SWEEP_TIMES = { collectAfterMs: 500, settleAfterMs: 750 };
 
 /** A server has run a script for the program of a machine. */
 export type OnScript = (name: ScriptName, site: Site, server: SimulatedRedis) => void;
@@ -58,10 +55,7 @@ export class RedisWorld extends World {
     );
     this.links[place] = links;
     this.misnamed.delete(site);
-    // each names them in an order of its own
-    const storage = this.system.redis([...links.slice(place), ...links.slice(0, place)]);
-    const buckets = [{ bucket: this.bucket, storage, sweepTimes: SWEEP_TIMES }];
-    return { clusterSize: 1, join: [], locks: false, buckets };
+    return { clusterSize: 1, join: [], locks: false };
   }
 
   #execute(site: Site, server: SimulatedRedis, args: readonly string[]): Value {

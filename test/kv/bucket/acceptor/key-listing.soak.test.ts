@@ -7,7 +7,7 @@ import { settleDisputes, type Newest } from '../../../../kv/bucket/disputes.ts';
 import { Feed, Learned } from '../../../../kv/bucket/learner/learner.ts';
 import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../../../kv/bucket/listing.ts';
 import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
-import { entryText, readHeadText } from '../../../../kv/bucket/redis/texts.ts';
+import { entryText, readHeadText } from '../../../../kv/backends/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../../../kv/server/selector.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { encodeKey } from '../../../../kv/key.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/local.ts';
-import { outcomeOf } from '../../../../kv/bucket/redis/upkeep.ts';
+import { outcomeOf } from '../../../../kv/backends/redis/upkeep.ts';
 import { kv, locks, PaxosKV, Paxtor, Versions, withLock, type StoreError } from '../../../../kv/index.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { RedisServer } from '../../../../kv/bucket/redis/client.ts';
-import { readHeld } from '../../../../kv/bucket/redis/merging.ts';
-import { readReply, stepOf } from '../../../../kv/bucket/redis/steps.ts';
+import { RedisServer } from '../../../../kv/backends/redis/client.ts';
+import { readHeld } from '../../../../kv/backends/redis/merging.ts';
+import { readReply, stepOf } from '../../../../kv/backends/redis/steps.ts';
 import {
   ballotText,
   configText,
@@ -14,7 +14,7 @@ import {
   epochText,
   firstConfig,
   nextConfig,
-} from '../../../../kv/bucket/redis/texts.ts';
+} from '../../../../kv/backends/redis/texts.ts';
 import { createAcceptor, stepAcceptor, type AcceptorEffect } from '../../../../kv/paxos/acceptor.ts';
 import { floorAbove, ZERO } from '../../../../kv/paxos/ballot.ts';
 import { makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';

@@ -8,8 +8,8 @@ import { isForgettable, type Change } from '../../paxos/change.ts';
 import type { Ballot, Bind, Cell, Lifetime } from '../../paxos/messages.ts';
 import { createErase, renewOperation, type Operation } from '../../paxos/operation.ts';
 import type { Proposer } from '../../paxos/proposer-state.ts';
-import { UNKEPT, type Settle, type Settled } from '../requests.ts';
-import type { LocalProposer } from '../context.ts';
+import { UNKEPT, type Settle, type Settled } from '../../bucket/requests.ts';
+import type { LocalProposer } from '../../bucket/context.ts';
 
 /** Instead of a result: this life was over. */
 class Over {

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { OWN } from '../../../../kv/bucket/redis/scripts.ts';
-import { epochText } from '../../../../kv/bucket/redis/texts.ts';
+import { OWN } from '../../../../kv/backends/redis/scripts.ts';
+import { epochText } from '../../../../kv/backends/redis/texts.ts';
 import { Bucket, kv, PaxosKV, redis, StoreError, waitForBucket, type RedisClient } from '../../../../kv/index.ts';
 import { LocalNode } from '../../../../runtime/index.ts';
 import { skipWithoutRedis, startServers, type Client, type RedisServerProgram } from '../../../kit/redis-servers.ts';

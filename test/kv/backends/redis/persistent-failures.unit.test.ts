@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LastingTrouble } from '../../../../kv/bucket/redis/lasting-trouble.ts';
+import { LastingTrouble } from '../../../../kv/backends/redis/lasting-trouble.ts';
 
 test('trouble with Redis servers is told after three seconds, when it changes, each minute, and when it is over', () => {
   const lines: string[] = [];

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { besideOf } from '../../../../kv/bucket/redis/client.ts';
+import { besideOf } from '../../../../kv/backends/redis/client.ts';
 import {
   Bucket,
   CASPaxos,

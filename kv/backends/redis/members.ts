@@ -12,15 +12,8 @@ import type { Config, Key, MemberId, RegisterRequest } from '../../paxos/message
 import { createPut, createRead, type Operation } from '../../paxos/operation.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
-import {
-  SWEEP_TIMES,
-  type ForeignLog,
-  type ForeignMembers,
-  type LocalProposer,
-  type Names,
-  type SweepTimes,
-} from '../context.ts';
-import { writePart } from '../listing.ts';
+import { SWEEP_TIMES, type LocalProposer, type SweepTimes } from '../../bucket/context.ts';
+import { writePart } from '../../bucket/listing.ts';
 import type { Selector } from '../../server/selector.ts';
 import { besideOf, RedisServer, type RedisClient } from './client.ts';
 import { LastingTrouble } from './lasting-trouble.ts';
@@ -46,9 +39,22 @@ const MERGER_MS = 10_000;
 
 const ANEW = 'begins anew, empty: all its Redis servers have lost what they had';
 
+export interface Names {
+  readonly keys: readonly Key[];
+  /** Null: these were the last. */
+  readonly next: string | null;
+}
+
+/** The log of the node. */
+export interface ForeignLog {
+  say(level: 'info' | 'error', text: string): void;
+  /** For what may come at each answer: the same line once a minute. */
+  sparingly(trouble: string): void;
+}
+
 type OnView = (view: BucketView) => void;
 
-export class RedisMembers implements ForeignMembers {
+export class RedisMembers {
   readonly #bucket: string;
   readonly #env: Env;
   readonly #servers: readonly RedisServer[];
@@ -287,7 +293,6 @@ export class RedisMembers implements ForeignMembers {
       present,
       revision: 0,
       isSettled: true,
-      isForeign: true,
       waits: this.waits === null ? null : `it waits for ${this.waits}`,
     });
   }

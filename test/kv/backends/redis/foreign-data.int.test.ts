@@ -1,9 +1,9 @@
 /** Redis servers that have what is of another server, another bucket or another time. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { RedisServer } from '../../../../kv/bucket/redis/client.ts';
-import { SCRIPTS } from '../../../../kv/bucket/redis/scripts.ts';
-import { epochText } from '../../../../kv/bucket/redis/texts.ts';
+import { RedisServer } from '../../../../kv/backends/redis/client.ts';
+import { SCRIPTS } from '../../../../kv/backends/redis/scripts.ts';
+import { epochText } from '../../../../kv/backends/redis/texts.ts';
 import { kv, PaxosKV, redis, startQuorate, type RedisClient } from '../../../../kv/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import type { LocalNode } from '../../../../runtime/index.ts';

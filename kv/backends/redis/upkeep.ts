@@ -7,8 +7,8 @@ import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, type Operation } from '../../paxos/operation.ts';
-import type { Settled } from '../requests.ts';
-import type { LocalProposer } from '../context.ts';
+import type { Settled } from '../../bucket/requests.ts';
+import type { LocalProposer } from '../../bucket/context.ts';
 import { readHeld, type Source } from './merging.ts';
 import { epochText } from './texts.ts';
 

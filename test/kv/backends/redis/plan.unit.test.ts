@@ -1,10 +1,10 @@
 /** What is to be done about five Redis servers, in moments that the simulation meets once in a thousand seeds. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Standing } from '../../../../kv/bucket/redis/client.ts';
-import { newestSeen, planStep, type Seen, type Step } from '../../../../kv/bucket/redis/plan.ts';
-import { configText, firstConfig, nextConfig } from '../../../../kv/bucket/redis/texts.ts';
-import { explainVoteless, waitsOf } from '../../../../kv/bucket/redis/words.ts';
+import type { Standing } from '../../../../kv/backends/redis/client.ts';
+import { newestSeen, planStep, type Seen, type Step } from '../../../../kv/backends/redis/plan.ts';
+import { configText, firstConfig, nextConfig } from '../../../../kv/backends/redis/texts.ts';
+import { explainVoteless, waitsOf } from '../../../../kv/backends/redis/words.ts';
 
 const FIRST = firstConfig(['a', 'b', 'c', 'd', 'e']);
 const AWAY: Seen = { standing: null, lastId: '' };

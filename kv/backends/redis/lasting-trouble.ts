@@ -1,5 +1,5 @@
 /** What the log says of the servers of a bucket, so that its last line about them is how they stand. */
-import type { ForeignLog } from '../context.ts';
+import type { ForeignLog } from './members.ts';
 
 /** Longer than it takes to connect, or to restart a small server. */
 const TELL_MS = 3000;

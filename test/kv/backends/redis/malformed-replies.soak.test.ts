@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/local.ts';
-import { RedisServer } from '../../../../kv/bucket/redis/client.ts';
-import { readReplyOf } from '../../../../kv/bucket/redis/replies.ts';
-import { SCRIPTS, sha1hex, type ScriptName } from '../../../../kv/bucket/redis/scripts.ts';
-import { ballotText, readBallotText, readEntryText } from '../../../../kv/bucket/redis/texts.ts';
+import { RedisServer } from '../../../../kv/backends/redis/client.ts';
+import { readReplyOf } from '../../../../kv/backends/redis/replies.ts';
+import { SCRIPTS, sha1hex, type ScriptName } from '../../../../kv/backends/redis/scripts.ts';
+import { ballotText, readBallotText, readEntryText } from '../../../../kv/backends/redis/texts.ts';
 import {
   Bucket,
   kv,
