@@ -233,7 +233,7 @@ export const RUNTIME_LOG: LogTable<RuntimeLogFields> = {
   ),
   reserved_name: warn(
     (f) =>
-      `Refused ${at(f)}: the name is reserved for a quorate node, and the peer is not one. Rename the Erlang node, or remove the name from founders and join.`,
+      `Refused ${at(f)}: the name is reserved for a quorate node, and the peer is not one. Rename the Erlang node, or remove the name from peers.`,
   ),
 
   tls_bad_certificate: warn(

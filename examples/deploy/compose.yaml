@@ -11,7 +11,7 @@ x-app: &app
     start_period: 60s
 x-environment: &environment
   QUORATE_COOKIE_FILE: /run/secrets/cookie
-  QUORATE_FOUNDERS: n1@app1,n2@app2,n3@app3
+  QUORATE_PEERS: n1@app1,n2@app2,n3@app3
   QUORATE_DATA_DIR: /state
 
 services:

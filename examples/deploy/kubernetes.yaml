@@ -39,7 +39,7 @@ spec:
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: QUORATE_NAME, value: n@$(POD).app }
-            - { name: QUORATE_FOUNDERS, value: 'n@app-0.app,n@app-1.app,n@app-2.app' }
+            - { name: QUORATE_PEERS, value: 'n@app-0.app,n@app-1.app,n@app-2.app' }
             - { name: QUORATE_COOKIE, valueFrom: { secretKeyRef: { name: quorate, key: cookie } } }
             - { name: QUORATE_DATA_DIR, value: /state }
           startupProbe: { httpGet: { path: /started, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }

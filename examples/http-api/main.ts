@@ -1,8 +1,7 @@
 /**
  * A small web API over the store. Started once per node of the cluster; every node answers every request.
  *
- *   npm run -s example -- http-api --name n1@127.0.0.1 --port 8081 --join n2@127.0.0.1,n3@127.0.0.1 --cookie C
- *   --cluster-size 3
+ *   npm run -s example -- http-api --name n1@127.0.0.1 --port 8081 --cookie C
  *
  * SIGTERM and SIGINT: requests under way are answered, the node leaves its cluster in order, exit code 0. Exit code 2:
  * wrong arguments; 1: the node or the port cannot be had.
@@ -14,7 +13,7 @@ import { createApi } from './server.ts';
 const DRAIN_MS = 10_000;
 
 async function serve(options: ServeOptions): Promise<void> {
-  const { name, cookie, host, port, join, founders, clusterSize, dataDir, timeoutMs } = options;
+  const { name, cookie, host, port, peers, clusterSize, dataDir, timeoutMs } = options;
   const stopping = new Promise<void>((resolve) => {
     // not `once`: through npm a signal may come twice, and the second would end the program
     process.on('SIGTERM', resolve).on('SIGINT', resolve);
@@ -31,10 +30,9 @@ async function serve(options: ServeOptions): Promise<void> {
       name,
       cookie,
       clusterSize,
-      join,
       dataDir,
       listen: { host },
-      ...(founders === undefined ? {} : { founders }),
+      ...(peers === undefined ? {} : { peers }),
     });
     announce(quorate);
     console.error(`${name} serves http://${host}:${actualPort}`);

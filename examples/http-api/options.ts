@@ -14,9 +14,8 @@ export interface ServeOptions {
   /** The address that HTTP clients and the other nodes come to. */
   readonly host: string;
   readonly port: number;
-  readonly join: readonly string[];
   /** undefined: the library takes them from the name, n1 to n<cluster size>. */
-  readonly founders: readonly string[] | undefined;
+  readonly peers: readonly string[] | undefined;
   readonly clusterSize: number;
   readonly dataDir: string;
   /** How long an operation may take. */
@@ -39,12 +38,11 @@ const OPTIONS = {
   },
   port: { type: 'string', value: 'PORT', about: 'where HTTP is served (default: 8080)' },
   host: { type: 'string', value: 'HOST', about: 'the address for HTTP and for the other nodes (default: 127.0.0.1)' },
-  join: { type: 'string', value: 'NAMES', about: 'the other nodes, separated by commas; they may start later' },
   'cluster-size': { type: 'string', value: 'N', about: 'how many nodes the cluster is meant to have (default: 3)' },
-  founders: {
+  peers: {
     type: 'string',
     value: 'NAMES',
-    about: 'nodes that may found the cluster, the same on all (default: --name and --join if they are N nodes)',
+    about: 'the initial members, separated by commas, the same on all nodes (default: n1 to n<cluster size>)',
   },
   'data-dir': {
     type: 'string',
@@ -63,8 +61,6 @@ export function parseCommand(args: readonly string[]): Command {
   const cookie = values.cookie ?? process.env['QUORATE_COOKIE'] ?? missing('cookie', 'a secret that all nodes share');
   if (!/^[\x21-\x7e]{1,255}$/.test(cookie)) throw new UsageError('--cookie must be 1 to 255 visible ASCII characters');
   const clusterSize = wholeNumber('cluster-size', values['cluster-size'] ?? '3', 1, 31);
-  const others = nodeNames('join', values.join).filter((other) => other !== name);
-  const founders = values.founders === undefined ? undefined : nodeNames('founders', values.founders);
   return {
     kind: 'serve',
     options: {
@@ -72,25 +68,12 @@ export function parseCommand(args: readonly string[]): Command {
       cookie,
       host: values.host ?? '127.0.0.1',
       port: wholeNumber('port', values.port ?? '8080', 0, 65_535),
-      join: others,
-      founders: founders ?? chooseFounders(name, others, clusterSize),
+      peers: values.peers?.split(',').map((peer) => nodeName('peers', peer.trim())),
       clusterSize,
       dataDir: values['data-dir'] ?? dataDirectory(name, cookie),
       timeoutMs: wholeNumber('timeout-ms', values['timeout-ms'] ?? '5000', 1, 600_000),
     },
   };
-}
-
-/**
- * All nodes must come to the same list, each from its own command line: when this node and those that it joins are as
- * many as the cluster is meant to have, they are the founders. One more than that is a further node, and those that it
- * joins are.
- */
-function chooseFounders(name: string, others: readonly string[], clusterSize: number): string[] | undefined {
-  const all = [name, ...others].sort();
-  if (all.length === clusterSize) return all;
-  if (others.length === clusterSize) return [...others].sort();
-  return undefined;
 }
 
 /** By the cookie too: another cookie is another cluster, and what a node remembers of one is wrong in the other. */
@@ -127,11 +110,6 @@ function wholeNumber(option: string, text: string, least: number, most: number):
 function nodeName(option: string, text: string): string {
   if (!NODE_NAME.test(text)) throw new UsageError(`--${option}: '${text}' is not a node name like n1@127.0.0.1`);
   return text;
-}
-
-function nodeNames(option: string, text: string | undefined): string[] {
-  const names = text === undefined ? [] : text.split(',').map((name) => nodeName(option, name.trim()));
-  return [...new Set(names)];
 }
 
 export function usage(): string {

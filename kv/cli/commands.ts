@@ -19,8 +19,7 @@ export interface NodeCommand {
   readonly cookie: string | undefined;
   readonly cookieFile: string | undefined;
   readonly clusterSize: number;
-  readonly founders: readonly string[] | undefined;
-  readonly join: readonly string[] | Discovery;
+  readonly peers: readonly string[] | Discovery | undefined;
   /** Undefined: at the host of the name. */
   readonly listen: string | undefined;
   readonly port: number;

@@ -30,7 +30,7 @@ const NUMBER_MAX = 999;
 const PROBE_MS = 2_000;
 
 /** Of programs: here their options are always given. */
-const UNREAD = ['NAME', 'CLUSTER_SIZE', 'JOIN', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
+const UNREAD = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const directory = dataDirectory(command.dataDir);
@@ -38,10 +38,7 @@ export async function startLocalSession(command: NodeCommand, events: SessionEve
   const cookie = givenCookie(command) ?? keepCookie(directory, realEnv);
   const quorate = await startFirstFree(command, directory, cookie, events);
   try {
-    await refuseOtherCookies(quorate.node, [
-      ...initialMembersOf(command, quorate),
-      ...(isDiscovery(command.join) ? [] : command.join),
-    ]);
+    await refuseOtherCookies(quorate.node, initialMembersOf(command, quorate));
     return await openSession(quorate, events, join(directory, 'repl-history'));
   } catch (error) {
     await quorate.stop();
@@ -128,8 +125,8 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   );
 }
 
-function initialMembersOf({ founders, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
-  return founders ?? checkClusterOptions(node.name, { clusterSize }).initialMembers;
+function initialMembersOf({ peers, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
+  return isDiscovery(peers) ? [] : checkClusterOptions(node.name, { peers, clusterSize }).initialMembers;
 }
 
 /** Starts the node of the given number, or of the lowest one that nobody has. */
@@ -167,8 +164,7 @@ function startNode(
     clusterSize: command.clusterSize,
     dataDir: nodeDirectory(directory, name),
     storage: command.storage,
-    join: command.join,
-    ...(command.founders === undefined ? {} : { founders: command.founders }),
+    ...(command.peers === undefined ? {} : { peers: command.peers }),
     ...(command.hasEpmd ? {} : { epmd: false }),
     listen: { port: command.port, ...(command.listen === undefined ? {} : { host: command.listen }) },
     logger: events.onLog,

@@ -4,6 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
+import { peersOf } from '../node/settings.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import type {
   AskCommand,
@@ -61,10 +62,6 @@ export interface OptionRow {
 
 const NODE_NUMBER_MAX = 999;
 
-function joinOf(value: string | undefined): NodeCommand['join'] {
-  return value === undefined ? [] : isLookUp(value) ? value : value.split(',');
-}
-
 export const OPTIONS: readonly OptionRow[] = [
   { name: 'repl', help: 'end in a REPL (the default on a terminal)', commands: ['tour', 'node'] },
   { name: 'no-repl', help: 'no REPL: a node serves until it is stopped', commands: ['tour', 'node'] },
@@ -98,16 +95,9 @@ export const OPTIONS: readonly OptionRow[] = [
     check: whole(1, VOTERS_MAX),
   },
   {
-    name: 'founders',
-    value: 'NAMES',
-    help: 'the initial members, the same on all nodes (default: n1 to n<cluster size>)',
-    commands: ['node'],
-    check: nodeNames,
-  },
-  {
-    name: 'join',
-    value: 'NAMES',
-    help: 'more nodes to connect to, separated by commas, or dns:HOST, srv:NAME',
+    name: 'peers',
+    value: 'LIST',
+    help: 'the initial members, or dns:NAME, srv:NAME (default: n1 to n<cluster size>)',
     commands: ['node'],
     check: (value) => (isLookUp(value) ? undefined : nodeNames(value)),
   },
@@ -391,6 +381,7 @@ function parseAsk(command: AskCommand['command'], rest: readonly string[], value
 
 function parseNode(rest: readonly string[], values: Values): NodeCommand {
   if (rest[0] === '_' && values['name'] !== undefined) refuse('_ looks for a free name: with --name give a number');
+  const peers = text(values, 'peers');
   return {
     command: 'node',
     number: parseNumber(rest),
@@ -400,8 +391,7 @@ function parseNode(rest: readonly string[], values: Values): NodeCommand {
     cookie: text(values, 'cookie'),
     cookieFile: text(values, 'cookie-file'),
     clusterSize: Number(values['cluster-size'] ?? 3),
-    founders: text(values, 'founders')?.split(','),
-    join: joinOf(text(values, 'join')),
+    peers: peers === undefined ? undefined : peersOf(peers),
     listen: text(values, 'listen'),
     port: Number(values['port'] ?? 0),
     hasEpmd: values['no-epmd'] !== true,

@@ -161,7 +161,7 @@ export const CONDITIONS: LogTable<ConditionFields> = {
   ),
   bootstrap_mismatch: error(
     (f) =>
-      `${f.peer} has other bootstrap settings: founders [${f.initialMembers.join(', ')}], clusterSize ${f.clusterSize}, ` +
+      `${f.peer} has other bootstrap settings: peers [${f.initialMembers.join(', ')}], clusterSize ${f.clusterSize}, ` +
       `storage ${f.storage}. Start all nodes with the same settings.`,
   ),
   duplicate_member_id: error((f) => `${f.peer} runs on a copy of another node's data directory, and is ignored.`),

@@ -9,18 +9,13 @@ export interface ClusterOptions {
   /** The number of voters when the cluster is bootstrapped; default 3. A decision needs more than half of them. */
   readonly clusterSize?: number;
   /**
-   * The initial members: the nodes that may bootstrap the cluster. Use the same list on all nodes, with at least
-   * `clusterSize` names or exactly one, and keep it when the cluster grows.
+   * The initial members: the nodes that may bootstrap the cluster. Use the same list on all nodes, and keep it when the
+   * cluster grows. A node that is not in the list only joins.
    *
-   * For a node named `n2@host`, the default is `n1@host` up to `clusterSize`. With `clusterSize: 1` and no `join`, the
-   * default is this node, so each instance forms its own cluster.
+   * For a node named `n2@host`, the default is `n1@host` up to `clusterSize`. With `clusterSize: 1`, the default is
+   * this node, so each instance forms its own cluster.
    */
-  readonly founders?: readonly NodeName[];
-  /**
-   * Further nodes to contact. One node of the cluster is enough. Without `founders`, a node whose name differs from all
-   * of these by more than its number never bootstraps, such as `web1` that joins `n1`.
-   */
-  readonly join?: readonly NodeName[];
+  readonly peers?: readonly string[];
   /**
    * The directory for the node's keys and cluster membership; default `~/.local/state/quorate/<node>`. With null the
    * node keeps both in memory, and `bootstrap` is required.
@@ -69,7 +64,7 @@ export function assertDataDir(path: string | null | undefined): void {
 
 /** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
 export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
-  const { clusterSize = 3, join = [], dataDir, bootstrap, replaceAfterMs = 20_000 } = options;
+  const { clusterSize = 3, dataDir, bootstrap, replaceAfterMs = 20_000 } = options;
   if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > VOTERS_MAX)
     throw invalidOption('clusterSize', `an integer from 1 to ${VOTERS_MAX}`, clusterSize);
   if (bootstrap !== undefined && bootstrap !== 'new' && bootstrap !== 'join')
@@ -77,36 +72,28 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   if (typeof replaceAfterMs !== 'number' || !(replaceAfterMs >= 0))
     throw invalidOption('replaceAfterMs', 'a number of milliseconds', replaceAfterMs);
   assertDataDir(dataDir);
-  for (const [option, names] of Object.entries({ founders: options.founders, join })) {
-    if (names === undefined || (Array.isArray(names) && names.every(isDialable))) continue;
-    const expected = "an array of ASCII node names without ports, such as ['n1@127.0.0.1'] or ['n1@fd00::1']";
-    throw invalidOption(option, option === 'join' ? `dns:HOST, srv:NAME or ${expected}` : expected, names);
-  }
-  // A cluster of one without `join` is this node alone, whatever number its name ends in.
-  const isAlone = clusterSize === 1 && join.length === 0;
-  const isJoiner = options.founders === undefined && joinsOthers(nodeName, join);
-  const founders =
-    options.founders ??
-    (isJoiner ? [...new Set(join)] : isAlone ? [nodeName] : defaultInitialMembers(nodeName, clusterSize));
+  const peers = options.peers ?? defaultInitialMembers(nodeName, clusterSize);
+  if (!Array.isArray(peers) || !peers.every(isDialable))
+    throw invalidOption('peers', "an array of ASCII node names without ports, such as ['n1@127.0.0.1']", peers);
   // The list may be too short for `clusterSize`, because the cluster may have grown since its bootstrap.
-  if (founders.length === 0 || new Set(founders).size !== founders.length)
-    throw invalidOption('founders', 'a list of one or more different node names', founders);
+  if (peers.length === 0 || new Set(peers).size !== peers.length)
+    throw invalidOption('peers', 'a list of one or more different nodes', peers);
   if (dataDir === null && bootstrap === undefined) {
-    const isOnlyMember = isAlone && founders.join() === nodeName;
+    const isOnlyMember = clusterSize === 1 && peers.join() === nodeName;
     const expected = isOnlyMember ? "'new'" : "'new' at the node's first start and 'join' at later starts";
     throw invalidOption('bootstrap', `${expected} when dataDir is null`, bootstrap);
   }
   return {
     clusterSize,
-    initialMembers: founders,
-    join: join.filter((name) => name !== nodeName),
+    initialMembers: peers,
+    join: [],
     // The application may change its working directory later.
     dataDir: typeof dataDir === 'string' ? resolve(dataDir) : dataDir,
     mayBootstrap: bootstrap !== 'join',
     replaceAfterMs,
     // Not on loopback: tests bootstrap many clusters there, and a local data directory outlives its process.
     listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),
-    takesAnySize: isJoiner && options.clusterSize === undefined,
+    takesAnySize: !peers.includes(nodeName) && options.clusterSize === undefined,
   };
 }
 
@@ -120,17 +107,10 @@ export function isDialable(name: unknown): boolean {
   return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
 }
 
-/** Whether the node only joins nodes of another kind, as `web1` joins `n1`. It is not an initial member then. */
-function joinsOthers(nodeName: NodeName, join: readonly NodeName[]): boolean {
-  const stemOf = (name: NodeName): string => name.replace(/\d*@.*/, '');
-  return join.length > 0 && join.every((name) => stemOf(name) !== stemOf(nodeName));
-}
-
 function defaultInitialMembers(nodeName: NodeName, clusterSize: number): readonly NodeName[] {
+  if (clusterSize === 1) return [nodeName];
   const [, base, , rest] = /^(.*?)(\d+)(@.*)$/.exec(nodeName) ?? [];
-  if (base === undefined || rest === undefined) {
-    if (clusterSize === 1) return [nodeName];
-    throw invalidOption('name', 'numbered, as in n1@host, unless founders or join lists other nodes', nodeName);
-  }
+  if (base === undefined || rest === undefined)
+    throw invalidOption('name', 'numbered, as in n1@host, unless peers is given', nodeName);
   return Array.from({ length: clusterSize }, (_, i) => `${base}${i + 1}${rest}`);
 }

@@ -35,8 +35,8 @@ const systemResolvers: Resolvers = {
   targetsOf: async (service) => (await resolveSrv(service)).map(({ name }) => name),
 };
 
-export function isDiscovery(join: readonly string[] | Discovery | undefined): join is Discovery {
-  return typeof join === 'string' || typeof join === 'function';
+export function isDiscovery(peers: readonly string[] | Discovery | undefined): peers is Discovery {
+  return typeof peers === 'string' || typeof peers === 'function';
 }
 
 /** What gives the names of the nodes that there are now. @throws `badarg` */
@@ -46,7 +46,7 @@ export function finderOf(nodeName: string, given: Discovery, resolvers: Resolver
   if (kind === undefined)
     throw invalidArgument(
       'startQuorate',
-      'join',
+      'peers',
       "an array of node names, 'dns:HOST', 'srv:NAME' or a function",
       given,
     );
@@ -73,7 +73,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
     failure = `nodes cannot be looked for: ${detail}`;
   };
   const tellAndPause = (by: Self): Promise<void> => {
-    const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of join finds no other node' : null;
+    const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of peers finds no other node' : null;
     // each time: that process may be a new one
     castTo(by, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
     return pause(env, AGAIN_MS, by.signal);
@@ -86,7 +86,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
         const all = isList(found) ? [...found] : null;
         if (all !== null) names = all.filter(isDialable).sort();
         if (names.length !== all?.length)
-          throw new Error(`join gave ${describeValue(found, 200)}, not only names like 'n1@10.0.0.1', without ports`);
+          throw new Error(`peers gave ${describeValue(found, 200)}, not only names like 'n1@10.0.0.1', without ports`);
         failure = null;
       } catch (error) {
         if (own.signal.aborted) return;

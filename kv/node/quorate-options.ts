@@ -25,10 +25,10 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 /**
  * `name` (`name@host`) and `cookie` are needed. What is not given comes from the environment: `QUORATE_NAME`,
- * `_COOKIE`, `_CLUSTER_SIZE`, `_FOUNDERS`, `_JOIN`, `_LISTEN` (`HOST:PORT`), `_DATA_DIR`, `_STORAGE`, `_TLS_CERT`,
+ * `_COOKIE`, `_CLUSTER_SIZE`, `_PEERS`, `_LISTEN` (`HOST:PORT`), `_DATA_DIR`, `_STORAGE`, `_TLS_CERT`,
  * `_TLS_KEY`, `_TLS_CA`, or from the file that the same name with `_FILE` says.
  */
-export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOptions {
+export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptions {
   /** Selects local mode where it is not the default: on a hosting platform, or together with `name`. */
   readonly local?: boolean;
   /** Selects Postgres mode: the URL of a database that all instances share. It needs the package `pg`. */
@@ -37,8 +37,8 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'join'>, NodeOption
   readonly redis?: readonly string[];
   /** Keeps applications apart that share a Postgres database or Redis servers. Default: `'default'`. */
   readonly namespace?: string;
-  /** More nodes to look for, or how to find them; one of the cluster is enough. */
-  readonly join?: readonly string[] | Discovery;
+  /** Selects Paxos mode: the initial members, the same on all nodes, or a lookup that finds the nodes. */
+  readonly peers?: readonly string[] | Discovery;
   /** Buckets to start besides the default one, as names or with options. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
   /**
@@ -72,8 +72,7 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
   redis: true,
   namespace: true,
   clusterSize: true,
-  founders: true,
-  join: true,
+  peers: true,
   dataDir: true,
   bootstrap: true,
   buckets: true,

@@ -20,8 +20,7 @@ const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Set
   NAME: (name) => ({ name }),
   COOKIE: (cookie) => ({ cookie }),
   CLUSTER_SIZE: (text, variable) => ({ clusterSize: wholeOf(text, variable) }),
-  FOUNDERS: (text) => ({ founders: listOf(text) }),
-  JOIN: (text) => ({ join: /^(?:dns|srv):/.test(text) ? (text as Discovery) : listOf(text) }),
+  PEERS: (text) => ({ peers: peersOf(text) }),
   BOOTSTRAP: (bootstrap) => ({ bootstrap: bootstrap as 'new' | 'join' }),
   LISTEN: (text, variable) => ({ listen: addressOf(text, variable) }),
   DATA_DIR: (dataDir) => ({ dataDir }),
@@ -115,6 +114,11 @@ export function readVariable(name: string, environment: NodeJS.ProcessEnv): stri
 function wholeOf(text: string, variable: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw runtimeError('invalid_variable', { variable, expected: 'a whole number', received: text });
+}
+
+/** A lookup, or a list with commas. */
+export function peersOf(text: string): readonly string[] | Discovery {
+  return /^(?:dns|srv):/.test(text) ? (text as Discovery) : listOf(text);
 }
 
 function listOf(text: string): readonly string[] {

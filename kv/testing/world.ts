@@ -129,11 +129,12 @@ export abstract class SimulatedWorld {
     });
     site.life = life;
     const startedMs = this.nowMs;
+    const options = this.optionsOf(site);
     const started = this.#options.system.startQuorate({
       name: site.name,
       cookie: 'simulated',
       threads: 0,
-      join: this.sites.filter(({ name }) => name !== site.name).map(({ name }) => name),
+      peers: this.sites.slice(0, options.clusterSize ?? 3).map(({ name }) => name),
       env: life.env,
       dataDir: DATA_DIR,
       transport: this.network.transport(life),
@@ -143,7 +144,7 @@ export abstract class SimulatedWorld {
         // a real node gets over it, and a test must not
         if (code === 'internal_error' || code === 'signal_failed') this.fail(new Error(`${site.name}: ${text}`));
       },
-      ...this.optionsOf(site),
+      ...options,
     });
     started.then(
       (quorate) => this.#onStarted(site, life, quorate),

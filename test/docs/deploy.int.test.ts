@@ -17,14 +17,14 @@ type Environment = Readonly<Record<string, string>>;
 const READY_MS = 90_000;
 const read = (name: string): string => readFileSync(join(repositoryRoot, 'examples/deploy', name), 'utf8');
 
-/** Every name is a founder's, and there is none twice. */
+/** Every name is an initial member's, and there is none twice. */
 function assertFit(environments: readonly Environment[]): void {
   const settings = environments.map((environment) =>
     // secrets are mounted where it runs
     withEnvironment({ cookie: 'secret' }, { ...environment, QUORATE_COOKIE: '', QUORATE_COOKIE_FILE: '' }),
   );
   const names = settings.map(({ name }) => name);
-  for (const { founders } of settings) assert.deepEqual(founders, names);
+  for (const { peers } of settings) assert.deepEqual(peers, names);
 }
 
 test('three instances as the Compose file has them become ready, and stop in order', async (t) => {
@@ -104,6 +104,6 @@ test('the settings that the unit of systemd speaks of are there', () => {
     name,
     value,
   ]);
-  const { name, founders } = withEnvironment({}, { ...Object.fromEntries(variables), QUORATE_COOKIE_FILE: '' });
-  assert.ok(founders?.includes(name as string));
+  const { name, peers } = withEnvironment({}, { ...Object.fromEntries(variables), QUORATE_COOKIE_FILE: '' });
+  assert.ok(Array.isArray(peers) && peers.includes(name));
 });

@@ -94,7 +94,7 @@ export class FaultCluster {
     const options: NodeOptions = {
       name: member.name,
       clusterSize: nodes,
-      founders: this.#members.slice(0, nodes).map((founder) => founder.name),
+      peers: this.#members.slice(0, nodes).map((member) => member.name),
       tuning,
       listen: place.listen,
       routes: Object.fromEntries([...place.routes].map(([other, route]) => [this.#member(other).name, route])),

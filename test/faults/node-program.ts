@@ -11,7 +11,7 @@ import { HistoryWriter } from './history.ts';
 export interface NodeOptions {
   readonly name: string;
   readonly clusterSize: number;
-  readonly founders: readonly string[];
+  readonly peers: readonly string[];
   /** Options that differ from the defaults. */
   readonly tuning: Pick<QuorateOptions, 'threads' | 'netTicktimeMs' | 'storage'>;
   readonly listen: { readonly host: string; readonly port?: number };
@@ -79,13 +79,12 @@ function answer(id: number, work: Promise<unknown>): void {
 }
 
 async function start(): Promise<number> {
-  const { name, clusterSize, founders, tuning, listen, routes, folder } = options;
+  const { name, clusterSize, peers, tuning, listen, routes, folder } = options;
   const quorate = await startQuorate({
     name,
     cookie: 'faults',
     clusterSize,
-    founders,
-    join: founders,
+    peers,
     ...tuning,
     listen,
     resolve: (other) => routes[other] ?? null,

@@ -44,7 +44,7 @@ export interface LiveStore {
 
 export async function startLiveStore(): Promise<LiveStore> {
   const cluster = new InsideCluster();
-  const quorate = await cluster.start(1, { clusterSize: 1, join: () => [] });
+  const quorate = await cluster.start(1, { clusterSize: 1 });
   const { node } = quorate;
   await node.run(() => PaxosKV.waitForBucket(BUCKET));
   // some of what it says is sent on only to nodes that are connected

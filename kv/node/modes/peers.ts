@@ -7,11 +7,11 @@ import { nodeStorage, type QuorateOptions } from '../quorate-options.ts';
 import type { Deployment } from './deployment.ts';
 
 export async function planPeers(options: QuorateOptions): Promise<Deployment> {
-  const { name, join } = options;
+  const { name, peers } = options;
   if (name === undefined) throw nodeError('missing_name', {});
   const storage = nodeStorage(options);
-  const looksUp = isDiscovery(join);
-  const checked = checkClusterOptions(name, { ...options, join: looksUp ? undefined : join }, looksUp);
+  const looksUp = isDiscovery(peers);
+  const checked = checkClusterOptions(name, { ...options, peers: looksUp ? undefined : peers }, looksUp);
   const store = { options: checked, storage, leaseMs: readLeaseMs('startQuorate', options.leaseMs) };
-  return { node: { name }, store, finder: looksUp ? finderOf(name, join) : null, warnings: [] };
+  return { node: { name }, store, finder: looksUp ? finderOf(name, peers) : null, warnings: [] };
 }

@@ -28,8 +28,8 @@ class Site {
   /** Starts a node with the same command every time. Resolves when it serves. */
   async start(number: number, ...more: string[]): Promise<RunningCommand> {
     const names = [1, 2, 3].map((other) => `n${other}@127.0.0.1`);
-    const [name] = names.splice(number - 1, 1);
-    const args = ['--name', name as string, '--port', String(this.port(number)), '--join', names.join(',')];
+    const name = names[number - 1];
+    const args = ['--name', name as string, '--port', String(this.port(number)), '--peers', names.join(',')];
     const node = this.#machine.start([...args, '--cookie', 'C', '--cluster-size', '3', ...more], PROGRAM);
     await node.until(/serves http/);
     return node;
@@ -348,7 +348,7 @@ test('SIGTERM: the request under way is answered, the node ends with 0, the othe
 test('a port that is taken ends the program before the node is anybody, with one line and exit code 1', async (t) => {
   const site = await Site.create(t);
   await site.start(1);
-  const args = ['--name', 'n2@127.0.0.1', '--port', String(site.port(1)), '--join', 'n1@127.0.0.1', '--cookie', 'C'];
+  const args = ['--name', 'n2@127.0.0.1', '--port', String(site.port(1)), '--cookie', 'C'];
   const { status, stderr } = await site.machine.start(args, PROGRAM).ended;
   assert.equal(status, 1);
   assert.match(stderr, /EADDRINUSE\): give another --port/);
@@ -375,17 +375,7 @@ test('--help shows every option', async (t) => {
   const machine = await Machine.create(t);
   const { status, stdout } = await machine.start(['--help'], PROGRAM).ended;
   assert.equal(status, 0);
-  for (const option of [
-    'name',
-    'cookie',
-    'port',
-    'host',
-    'join',
-    'cluster-size',
-    'founders',
-    'data-dir',
-    'timeout-ms',
-  ]) {
+  for (const option of ['name', 'cookie', 'port', 'host', 'cluster-size', 'peers', 'data-dir', 'timeout-ms']) {
     assert.ok(stdout.includes(`--${option} `));
   }
 });

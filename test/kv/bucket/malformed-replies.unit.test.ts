@@ -15,7 +15,7 @@ import { CHOSEN } from '../kit/chosen.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 import { kvOf } from '../kit/bound.ts';
 
-const ALONE = { clusterSize: 1, join: () => [] };
+const ALONE = { clusterSize: 1 };
 const KEY = canonicalKey('key', true);
 const NO_KEY = `${KEY}!`;
 

@@ -90,7 +90,7 @@ test(
     const machine = await Machine.create(context);
     const nodes = await startThree(machine);
     await untilStatus(machine, 1, ({ waits }) => waits.length === 0);
-    const put = await machine.run(['node', '9', '--join', 'n1@127.0.0.1', '--eval', 'await put("apple", "kept")']);
+    const put = await machine.run(['node', '9', '--peers', 'n1@127.0.0.1', '--eval', 'await put("apple", "kept")']);
     assert.match(put.stdout, /kept/, put.stderr);
     for (const node of nodes.slice(1)) {
       node.child.kill('SIGKILL');
@@ -111,7 +111,7 @@ test(
       [after.hasQuorum, after.clusterSize, after.configuration?.resetEpoch],
       [true, 1, after.configuration?.epoch],
     );
-    const got = await machine.run(['node', '9', '--join', 'n1@127.0.0.1', '--eval', 'await get("apple")']);
+    const got = await machine.run(['node', '9', '--peers', 'n1@127.0.0.1', '--eval', 'await get("apple")']);
     assert.match(got.stdout, /kept/, got.stderr);
   },
 );

@@ -110,7 +110,7 @@ test('a member that comes back goes on, though only a stranger answers under the
   for (const one of members) await one.until(/node_ready/);
   for (const one of members) one.kill('SIGKILL');
   for (const one of members) await one.ended;
-  const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
+  const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
   await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
   const first = machine.start(['node', '1', ...member]);
   await first.until(/node_started/);
@@ -122,7 +122,7 @@ test('a member that comes back goes on, though only a stranger answers under the
 test('a node whose cookie one of the others takes goes on beside one that has another', async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/node_started/);
-  const alone = ['--cluster-size', '1', '--founders', 'n3@127.0.0.1'];
+  const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
   await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
   const { status, stderr } = await machine.run(['node', '2', '--cookie', 'right', '--eval', '1']);
   assert.equal(status, 0, stderr);

@@ -212,8 +212,8 @@ test('a longer --lease lets the command survive a longer stall', { skip: unlessS
 
 test('a lock command never becomes a voter, even if a vote is vacant', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
-  const founders = ['--founders', 'n1@127.0.0.1,n2@127.0.0.1', '--cluster-size', '3'];
-  const nodes = [1, 2].map((number) => machine.start(['node', String(number), '--no-repl', ...founders]));
+  const peers = ['--peers', 'n1@127.0.0.1,n2@127.0.0.1', '--cluster-size', '3'];
+  const nodes = [1, 2].map((number) => machine.start(['node', String(number), '--no-repl', ...peers]));
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
   const holder = lockShell(machine, 'echo has it; read -r line', ...PATIENT);
   await holder.until(/has it/);

@@ -10,8 +10,7 @@ test('without arguments it is the tour', () => {
 });
 
 test('a node takes its number and its options', () => {
-  const args =
-    'node 2 --eval 1+1 --name a@b --cookie c --cluster-size 5 --founders a@b,c@d --join e@f --listen ::1 --port 4000';
+  const args = 'node 2 --eval 1+1 --name a@b --cookie c --cluster-size 5 --peers a@b,c@d --listen ::1 --port 4000';
   assert.deepEqual(parseCommand([...args.split(' '), '--data-dir', 'x y', '--wait', '0', '--json']), {
     command: 'node',
     number: 2,
@@ -21,8 +20,7 @@ test('a node takes its number and its options', () => {
     cookie: 'c',
     cookieFile: undefined,
     clusterSize: 5,
-    founders: ['a@b', 'c@d'],
-    join: ['e@f'],
+    peers: ['a@b', 'c@d'],
     listen: '::1',
     port: 4000,
     hasEpmd: true,
@@ -77,7 +75,7 @@ const wrong: readonly (readonly [args: string, words: RegExp])[] = [
   ['node 1 --cluster-size three', /--cluster-size must be a whole number from 1 to 30, not "three"/],
   ['node 1 --port 70000', /--port must be/],
   ['node 1 --name n1', /--name must be a node name like/],
-  ['node 1 --join a@b,,c@d', /--join must be a node name/],
+  ['node 1 --peers a@b,,c@d', /--peers must be a node name/],
   ['node 1 --repl --no-repl', /exclude each other/],
   ['node 1 --repl --eval 1', /exclude each other/],
   ['node 1 --cookie=', /--cookie needs a text/],

@@ -220,7 +220,7 @@ async function startTwo(t: TestContext): Promise<readonly [Quorate, Quorate]> {
     cookie: 'global-names',
     epmd,
     clusterSize: 1,
-    founders: [THREADS],
+    peers: [THREADS],
     logger: false,
   } as const;
   const directory = mkdtempSync(join(tmpdir(), 'quorate-names-'));

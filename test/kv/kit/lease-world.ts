@@ -49,8 +49,8 @@ export class LeaseWorld extends SimulatedWorld {
   }
 
   protected override optionsOf({ place }: Site): QuorateOptions {
-    const founders = this.sites.slice(0, 3).map(({ name }) => name);
-    const common = { clusterSize: founders.length, founders, replaceAfterMs: Infinity, logger: this.logged.logger };
+    const peers = this.sites.slice(0, 3).map(({ name }) => name);
+    const common = { clusterSize: peers.length, peers, replaceAfterMs: Infinity, logger: this.logged.logger };
     return { ...common, ...this.#optionsOf?.(place + 1) };
   }
 

@@ -48,7 +48,7 @@ test('a cluster of one needs no other node, whatever number its name ends in', (
 
 test('a single initial member bootstraps with the nodes that join it, and a surplus node serves without a vote', () =>
   withInside(async (cluster) => {
-    const options = { founders: namesOf(2) };
+    const options = { peers: namesOf(2) };
     await startThree(cluster, options);
     const surplus = await cluster.start(7, options);
     assert.deepEqual(await surplus.ready(), { role: 'non-voter' });
@@ -56,8 +56,8 @@ test('a single initial member bootstraps with the nodes that join it, and a surp
   }));
 
 const MISMATCHES: Partial<QuorateOptions>[] = [
-  { founders: namesOf(1, 2, 4) },
-  { founders: namesOf(1, 2, 3), clusterSize: 2 },
+  { peers: namesOf(1, 2, 4) },
+  { peers: namesOf(1, 2, 3), clusterSize: 2 },
   { storage: 'memory' },
 ];
 
@@ -84,7 +84,7 @@ test("nodes with bootstrap: 'join' do not bootstrap, even if they are a majority
 test('a node that joins needs to know only one member, and not the cluster size', () =>
   withInside(async (cluster) => {
     await untilVoters(await cluster.startSettledWith({ clusterSize: 2 }, 1, 2), 1, 2);
-    const web = await startReady(cluster, 9, { name: 'web1@127.0.0.1', join: namesOf(2) });
+    const web = await startReady(cluster, 9, { name: 'web1@127.0.0.1', peers: namesOf(2) });
     assert.deepEqual([web.status?.clusterSize, web.status?.warnings], [2, []]);
     await putKeys(web);
   }));
@@ -98,7 +98,7 @@ test('a majority with empty directories and a discovery waits long enough for th
     await Promise.all([b.stop(), c.stop()]);
     for (const number of [2, 3]) cluster.loseDirectory(number);
     cluster.pull(nameOf(1));
-    const options = { join: () => Promise.resolve([]) };
+    const options = { peers: () => Promise.resolve([]) };
     const nodes = await Promise.all([cluster.start(2, options), cluster.start(3, options)]);
     for (const node of nodes) await untilCondition(node, { code: 'step_pending', step: 'bootstrap' });
     cluster.plugIn(nameOf(1));

@@ -9,27 +9,26 @@ test('invalid options are refused before anything starts', async () => {
     const refused = (options: Partial<QuorateOptions>, details: Record<string, unknown>): Promise<void> =>
       assert.rejects(cluster.start(1, options), badarg(details));
     await refused({ clusterSize: 0 }, { argument: 'clusterSize' });
-    await refused({ founders: ['n1@127.0.0.1', 'n1@127.0.0.1'] }, { argument: 'founders' });
-    await refused({ founders: [] }, { argument: 'founders' });
+    await refused({ peers: ['n1@127.0.0.1', 'n1@127.0.0.1'] }, { argument: 'peers' });
+    await refused({ peers: [] }, { argument: 'peers' });
     await refused({ name: 'one@127.0.0.1' }, { argument: 'name' });
     await refused({ threads: 1 }, { requires: 'threads: 0' });
-    await refused({ founders: 'n1@127.0.0.1' as never }, { argument: 'founders' });
-    await refused({ join: 'n2@127.0.0.1' as never }, { argument: 'join' });
+    await refused({ peers: 'n2@127.0.0.1' as never }, { argument: 'peers' });
     await refused({ name: undefined as never }, { condition: 'missing_name' });
     await refused({ clusterSise: 1 } as never, { condition: 'unknown_option', argument: 'clusterSise' });
     await refused({ port: 4000 } as never, { condition: 'misplaced_option', argument: 'port' });
     // If this were taken for 'new', it would bootstrap a second cluster.
     await refused({ bootstrap: 'Join' as never }, { argument: 'bootstrap' });
-    await refused({ founders: ['n1@127.0.0.1:7000'] }, { argument: 'founders' });
-    await refused({ join: ['"n1@127.0.0.1"'] }, { argument: 'join' });
-    await refused({ founders: ['n1'] }, { argument: 'founders' });
+    await refused({ peers: ['n1@127.0.0.1:7000'] }, { argument: 'peers' });
+    await refused({ peers: ['"n1@127.0.0.1"'] }, { argument: 'peers' });
+    await refused({ peers: ['n1'] }, { argument: 'peers' });
     await refused({ buckets: 'sessions' as never }, { argument: 'buckets' });
     await refused({ health: 9000 as never }, { argument: 'health' });
     await refused({ health: { prot: 1 } as never }, { condition: 'unknown_option', argument: 'prot' });
     await refused({ health: { port: '9000' as never } }, { argument: 'health.port' });
     await refused({ locks: 'slow' as never }, { argument: 'locks' });
-    await refused({ founders: ['n1@[::1]'] }, { argument: 'founders' });
-    await refused({ join: ['nä@127.0.0.1'] }, { argument: 'join' });
+    await refused({ peers: ['n1@[::1]'] }, { argument: 'peers' });
+    await refused({ peers: ['nä@127.0.0.1'] }, { argument: 'peers' });
     await refused({ buckets: [null as never] }, { argument: 'buckets' });
     await refused({ preload: 'setup.js' as never }, { argument: 'preload' });
     await refused({ resolve: 5 as never }, { argument: 'resolve' });

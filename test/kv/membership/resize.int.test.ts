@@ -54,7 +54,7 @@ test('growing from 1 to 2 is refused at once until the second node runs', () =>
     const a = await startReady(cluster, 1, { clusterSize: 1 });
     await putKeys(a);
     await assert.rejects(resize(a, 2), errorWith('resize_refused', { condition: 'grow_needs_node' }));
-    const b = await startReady(cluster, 2, { clusterSize: 2, founders: namesOf(1) });
+    const b = await startReady(cluster, 2, { clusterSize: 2, peers: namesOf(1) });
     await resize(a, 2);
     await untilVoters([a, b], 1, 2);
     await assertKeys(b);

@@ -21,7 +21,7 @@ async function createLate(quorate: Quorate, key: string): Promise<number> {
 
 test('a cluster that is bootstrapped again continues above the old versions', () =>
   withInside(async (cluster) => {
-    const alone = { clusterSize: 1, join: () => [], storage: 'memory', dataDir: null, bootstrap: 'new' } as const;
+    const alone = { clusterSize: 1, storage: 'memory', dataDir: null, bootstrap: 'new' } as const;
     const first = await startReady(cluster, 1, alone);
     const [id, before] = [first.status?.cluster, await createLate(first, 'key')];
     await first.stop();
@@ -43,7 +43,7 @@ test('a force reset continues above the versions that only the lost members had'
 
 test('a memory cluster that restarts empty continues above the old versions', () =>
   withInside(async (cluster) => {
-    const alone = { clusterSize: 1, join: () => [], storage: 'memory', leaseMs: 250 } as const;
+    const alone = { clusterSize: 1, storage: 'memory', leaseMs: 250 } as const;
     const first = await startReady(cluster, 1, alone);
     const [id, before] = [first.status?.cluster, await createLate(first, 'key')];
     await first.stop();

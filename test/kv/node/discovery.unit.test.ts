@@ -18,25 +18,22 @@ test('a node is called as this one is, at each address of a host or host of a se
   assert.deepEqual(await finderOf('app@10.0.0.1', 'srv:peers.svc', resolvers)(), ['app@a.peers.svc']);
   assert.deepEqual(await finderOf('app@10.0.0.1', () => ['x@y'])(), ['x@y']);
   for (const wrong of ['peers', 'dns:peers,n1@127.0.0.1'])
-    assert.throws(() => finderOf('app@10.0.0.1', wrong as never), badarg({ argument: 'join' }));
-  assert.throws(
-    () => checkClusterOptions('n1@h', { join: ['dns:peers'] }),
-    badarg({ argument: 'join', expected: /dns:HOST/ }),
-  );
+    assert.throws(() => finderOf('app@10.0.0.1', wrong as never), badarg({ argument: 'peers' }));
+  assert.throws(() => checkClusterOptions('n1@h', { peers: ['dns:peers'] }), badarg({ argument: 'peers' }));
   assert.equal(isDiscovery(['a@b']), false);
 });
 
 test('a node that is found later joins, and a function that fails is asked again', () =>
   withInside(async (cluster) => {
     let asked = 0;
-    const join = (): readonly string[] => {
+    const peers = (): readonly string[] => {
       asked += 1;
       if (asked === 1) throw new Error('nobody is there yet');
       return [cluster.name(1)];
     };
-    const first = await cluster.start(1, { founders: [cluster.name(1)], clusterSize: 1 });
+    const first = await cluster.start(1, { peers: [cluster.name(1)], clusterSize: 1 });
     await first.ready();
-    const options = { founders: [cluster.name(2)], clusterSize: 1, bootstrap: 'join', join } as const;
+    const options = { clusterSize: 1, bootstrap: 'join', peers } as const;
     const second = await cluster.start(2, options);
     await until(() => second.health().ready);
     assert.ok(asked >= 2);
@@ -51,8 +48,8 @@ test('a node without a cluster says that its lookup fails, or gives no names of 
       [() => undefined as never, /undefined/],
       [() => [], /no other node/],
     ] as const;
-    for (const [i, [join, cause]] of lookups.entries()) {
-      const quorate = await cluster.start(i + 1, { bootstrap: 'join', join });
+    for (const [i, [peers, cause]] of lookups.entries()) {
+      const quorate = await cluster.start(i + 1, { bootstrap: 'join', peers });
       await until(() => quorate.health().waits.some((one) => one.code === 'discovery_empty' && cause.test(one.detail)));
       await quorate.stop(); // or the next one would find it
     }

@@ -50,7 +50,7 @@ async function createApplications(
 ): Promise<Application[]> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-embedded-'));
   const epmd = { port: await freePort() };
-  const founders = Array.from({ length: clusterSize }, (_, i) => nameOf(i + 1));
+  const peers = Array.from({ length: clusterSize }, (_, i) => nameOf(i + 1));
   const all: Application[] = [];
   context.after(async () => {
     for (const { node } of all.toReversed()) await node.stop();
@@ -64,7 +64,7 @@ async function createApplications(
     const children = [
       Bucket.childSpec({ bucket: 'Mine' }),
       PauseUntil.childSpec(() => PaxosKV.waitForBucket('Mine')),
-      Cluster.childSpec({ clusterSize, founders, dataDir, replaceAfterMs: Infinity, leaseMs }),
+      Cluster.childSpec({ clusterSize, peers, dataDir, replaceAfterMs: Infinity, leaseMs }),
     ];
     const start = (...more: ChildSpec[]): Promise<Pid> =>
       node.run(async (self) => {

@@ -16,7 +16,7 @@ import { until } from '../../kit/wait.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 
 const [N1, N2] = ['n1@127.0.0.1', 'n2@127.0.0.1'] as const;
-const COMMON = { dataDir: null, bootstrap: 'new', founders: [N1, N2], clusterSize: 2 } as const;
+const COMMON = { dataDir: null, bootstrap: 'new', peers: [N1, N2], clusterSize: 2 } as const;
 
 async function start(t: TestContext, options: QuorateOptions): Promise<Quorate> {
   const quorate = await startQuorate({ ...COMMON, name: N1, cookie: 'one', threads: 0, logger: false, ...options });

@@ -43,7 +43,7 @@ async function loseThread(quorate: Quorate): Promise<void> {
 
 test('a node without a data directory founds no second cluster', async (t) => {
   const a = await start(t);
-  const joining = { founders: [ALONE.name], bootstrap: 'join', threads: 0 } as const;
+  const joining = { peers: [ALONE.name], bootstrap: 'join', threads: 0 } as const;
   for (const name of ['b@127.0.0.1', 'c@127.0.0.1']) await start(t, { ...joining, name });
   await a.node.run(() => Cluster.resizeCluster(3));
   await a.ready();
@@ -297,7 +297,7 @@ test('who is no node of ours gets no proof from the new thread under a name that
 
 test('nodes that were looked up are dialled by the new thread too', async (t) => {
   const name = 'found@127.0.0.1';
-  const a = await start(t, { join: () => [name] });
+  const a = await start(t, { peers: () => [name] });
   await loseThread(a);
   const found = await LocalNode.start({ ...NODE, name, threads: 0 });
   t.after(() => found.stop());

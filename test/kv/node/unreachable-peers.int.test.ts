@@ -30,8 +30,8 @@ for (const [failure, hasEpmd, reason] of [
           : tcpTransport.dial(address, events),
     };
     const way = hasEpmd ? { epmd: { port: await freePort() } } : { resolve: () => ({ host: 'far', port: 1 }) };
-    const founders = [COMMON.name, 'n2@far'];
-    const quorate = await startQuorate({ ...COMMON, ...way, founders, transport, logger: false });
+    const peers = [COMMON.name, 'n2@far'];
+    const quorate = await startQuorate({ ...COMMON, ...way, peers, transport, logger: false });
     t.after(() => quorate.stop());
     await until(() => hasReason(quorate, 'peer_unreachable', { peer: 'n2@far', reason }));
   });

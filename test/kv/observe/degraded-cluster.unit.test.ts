@@ -13,7 +13,7 @@ import { withInside } from '../kit/cluster-inside.ts';
 import { createTestNode } from '../../supervisors/kit.ts';
 import { reasonCodes } from '../../kit/log.ts';
 
-const ALONE = { clusterSize: 1, join: () => [] };
+const ALONE = { clusterSize: 1 };
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 
 async function figuresOf({ node }: Quorate): Promise<NodeFigures> {

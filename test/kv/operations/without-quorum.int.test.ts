@@ -10,7 +10,7 @@ import { badarg } from '../../kit/errors.ts';
 const KV = new URL('../../../kv/index.js', import.meta.url).href;
 const ONE_OF_THREE = {
   cookie: 'secret',
-  founders: ['n1@127.0.0.1', 'n2@127.0.0.1', 'n3@127.0.0.1'],
+  peers: ['n1@127.0.0.1', 'n2@127.0.0.1', 'n3@127.0.0.1'],
   bootstrap: 'new',
   dataDir: null,
   logger: false,

@@ -10,7 +10,7 @@ test('a flood of what cannot be read gets fifty lines, and a minute later the lo
   withInside(async (cluster) => {
     let laterMs = 0;
     const env = { ...realEnv, now: () => realEnv.now() + laterMs };
-    const { node } = await cluster.start(1, { clusterSize: 1, join: () => [], env });
+    const { node } = await cluster.start(1, { clusterSize: 1, env });
     const stranger = await cluster.stranger('stranger@127.0.0.1');
     const lines = (): number => cluster.logged.all('cluster_error').length;
     const linesAfter = (versions: readonly number[], least: number): Promise<number> =>

@@ -42,7 +42,7 @@ function storeProcesses({ node }: Quorate): Map<string, ProcessState> {
 }
 
 async function startAlone(cluster: InsideCluster): Promise<Quorate> {
-  const quorate = await cluster.start(1, { clusterSize: 1, join: () => [] });
+  const quorate = await cluster.start(1, { clusterSize: 1 });
   await quorate.node.run(() => PaxosKV.waitForBucket('PaxosKV'));
   assert.equal((await quorate.node.run(() => PaxosKV.put('kept', 1))).ok, true);
   return quorate;

@@ -13,7 +13,7 @@ import { replyTo } from '../../../supervisors/server/call.ts';
 import { heapKept } from '../../kit/heap.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 
-const ALONE = { clusterSize: 1, join: () => [] };
+const ALONE = { clusterSize: 1 };
 const OWN = { bucket: LOCK_BUCKET };
 
 class Still extends GenServer<null> {
@@ -40,7 +40,7 @@ test('members whose cluster processes were started again know their client', () 
   withInside(async (cluster) => {
     const member = await cluster.start(1, ALONE);
     await member.ready();
-    const client = await cluster.start(2, { clusterSize: 1, founders: [member.node.name], join: [member.node.name] });
+    const client = await cluster.start(2, { clusterSize: 1, peers: [member.node.name] });
     const hasClient = async (): Promise<boolean> =>
       (await member.node.run(() => Cluster.status()).catch(() => null))?.nonVoters.includes(client.node.name) === true;
     await client.ready();

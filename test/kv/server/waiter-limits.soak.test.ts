@@ -12,7 +12,7 @@ import { withInside } from '../kit/cluster-inside.ts';
 
 const withPeer = (fn: (self: Self, quorate: Quorate) => Promise<void>): Promise<void> =>
   withInside(async (cluster) => {
-    const quorate = await cluster.start(1, { clusterSize: 1, join: () => [] });
+    const quorate = await cluster.start(1, { clusterSize: 1 });
     await quorate.ready();
     const peer = await cluster.stranger('peer@inside');
     await peer.run((self) => fn(self, quorate)).finally(() => peer.stop());

@@ -271,7 +271,7 @@ test('a reader that does not keep up costs a bounded number of events, finds a g
 test('a node that is no member watches what the members learn', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
-    const surplus = await cluster.start(4, { join: [cluster.name(1)] });
+    const surplus = await cluster.start(4, { peers: [cluster.name(1)] });
     await surplus.node.run(() => PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 5000 }));
     const it = watchOn(surplus, 'key');
     const first = told(it);

@@ -29,7 +29,7 @@ test('the status of a member reports two nodes with the same name until one is s
   const resolve = (to: string): Address | null =>
     to === hub ? { host: '127.0.0.1', port: member.node.port ?? 0 } : null;
   const node = { cookie: 's', threads: 0, resolve, logger: false } as const;
-  const cluster = { ...node, founders: [hub], join: [hub, web], clusterSize: 1, dataDir: null };
+  const cluster = { ...node, peers: [hub], clusterSize: 1, dataDir: null };
   const member = await startQuorate({ ...cluster, name: hub, bootstrap: 'new' });
   const client = await startQuorate({ ...cluster, name: web, bootstrap: 'join' });
   const twin = await LocalNode.start({ ...node, name: web });

@@ -64,16 +64,7 @@ test('three hosts form a cluster, by startQuorate and by the command', { skip },
     hosts.start(number, HOST_PROGRAM, names[number - 1] as string, names.join(','), join(hosts.folder, `${number}`));
   const [first, second] = [run(1), run(2)];
   await Promise.all([first, second].map((program) => program.printed(/^put true$/m, PATIENCE_MS)));
-  const options = [
-    '--name',
-    names[2] as string,
-    '--cookie',
-    'secret',
-    '--founders',
-    names.join(','),
-    '--wait',
-    '60000',
-  ];
+  const options = ['--name', names[2] as string, '--cookie', 'secret', '--peers', names.join(','), '--wait', '60000'];
   const third = hosts.start(3, COMMAND, 'node', '3', ...options, '--eval', `await get('${names[0]}')`);
   await third.printed(/^\{ ok: true, value: 'was here' \}$/m, PATIENCE_MS);
   assert.equal(await third.ended(), 0, third.output());
@@ -83,25 +74,15 @@ test('with one fixed port three hosts need no other, and a host that appears lat
   const hosts = await openHosts(t, [1, 2, 3]);
   const names = [1, 2, 3].map((number) => `app@${hosts.address(number)}`);
   const shared = ['--cookie', 'secret', '--port', '7000', '--no-epmd', '--wait', '60000'];
-  const founders = ['--founders', names.slice(0, 2).join(','), '--cluster-size', '3'];
+  const peers = ['--peers', names.slice(0, 2).join(','), '--cluster-size', '3'];
   const start = (number: number, ...more: readonly string[]): Program =>
     hosts.start(number, COMMAND, 'node', String(number), '--name', names[number - 1] as string, ...shared, ...more);
-  const first = start(1, ...founders, '--no-repl');
-  const second = start(2, ...founders, '--eval', "console.log(await put('apple', 1)); await new Promise(() => {})");
+  const first = start(1, ...peers, '--no-repl');
+  const second = start(2, ...peers, '--eval', "console.log(await put('apple', 1)); await new Promise(() => {})");
   await second.printed(/^\{ ok: true/m, PATIENCE_MS);
   // knows nobody but a name that has the address of the first
   const found = `dns:${hosts.address(1)}`;
-  const third = start(
-    3,
-    '--founders',
-    names[2] as string,
-    '--cluster-size',
-    '3',
-    '--join',
-    found,
-    '--eval',
-    "await get('apple')",
-  );
+  const third = start(3, '--cluster-size', '3', '--peers', found, '--eval', "await get('apple')");
   await third.printed(/^\{ ok: true, value: 1 \}$/m, PATIENCE_MS);
   // nobody answers where names are looked up
   const asked = hosts.start(2, ...EVAL, ASK_EPMD, hosts.address(1));
@@ -122,11 +103,11 @@ test('with one fixed port three hosts need no other, and a host that appears lat
   for (const program of [first, second]) program.kill();
 });
 
-test('a founder with an empty folder is found by its cluster before it founds another', { skip }, async (t) => {
+test('an initial member with an empty directory is found by its cluster before it bootstraps', { skip }, async (t) => {
   const hosts = await openHosts(t, [1, 2]);
   const [blue, green] = [`blue@${hosts.address(1)}`, `green@${hosts.address(2)}`];
   const start = (number: number, name: string, folder: string, code: string): Program => {
-    const shared = ['--cookie', 'secret', '--cluster-size', '1', '--founders', blue, '--wait', '60000'];
+    const shared = ['--cookie', 'secret', '--cluster-size', '1', '--peers', blue, '--wait', '60000'];
     const own = ['--name', name, '--data-dir', join(hosts.folder, folder), '--eval', code];
     return hosts.start(number, COMMAND, 'node', String(number), ...shared, ...own);
   };
@@ -154,17 +135,7 @@ test('a node behind a translated address is called by that address', { skip }, a
   const relay = hosts.start(4, '--eval', RELAY, hosts.address(1));
   await relay.printed(/relays/, PATIENCE_MS);
   const names = [4, 2, 3].map((number) => `n${number}@${hosts.address(number)}`);
-  const shared = [
-    '--cookie',
-    'secret',
-    '--port',
-    '7000',
-    '--no-epmd',
-    '--wait',
-    '60000',
-    '--founders',
-    names.join(','),
-  ];
+  const shared = ['--cookie', 'secret', '--port', '7000', '--no-epmd', '--wait', '60000', '--peers', names.join(',')];
   const start = (number: number, name: string | undefined, ...more: readonly string[]): Program =>
     hosts.start(number, COMMAND, 'node', String(number), '--name', name as string, ...shared, ...more);
   const behind = start(

@@ -55,7 +55,7 @@ export class RedisWorld extends World {
     );
     this.links[place] = links;
     this.misnamed.delete(site);
-    return { clusterSize: 1, join: [], locks: false };
+    return { clusterSize: 1, peers: [site.name], locks: false };
   }
 
   #execute(site: Site, server: SimulatedRedis, args: readonly string[]): Value {

@@ -93,7 +93,7 @@ test('what was written while its disk was full comes when there is room', { skip
 
 test('a member whose disk is full is replaced while it runs', { skip: skipWithoutMounts() }, async (t) => {
   const { cluster, first, free } = await startWithFull(t);
-  const client = await cluster.start(4, { join: [cluster.name(1)] });
+  const client = await cluster.start(4, { peers: [cluster.name(1)] });
   await client.ask('ready', PATIENCE_MS);
   await first.ask('replace', cluster.name(3), cluster.name(4));
   assert.deepEqual(
@@ -113,7 +113,7 @@ test(
     t.after(() => cluster.end());
     const members = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
     await Promise.all(members.map((node) => node.ask('wholeReady', PATIENCE_MS)));
-    const client = await cluster.start(4, { join: [cluster.name(1)], dataDir: join(disk.folder, '4') });
+    const client = await cluster.start(4, { peers: [cluster.name(1)], dataDir: join(disk.folder, '4') });
     await client.ask('ready', PATIENCE_MS);
     await client.ask('put', 'key', 1);
     assert.throws(() => writeFileSync(join(disk.folder, 'filler'), Buffer.alloc(2 ** 20)), { code: 'ENOSPC' });

@@ -58,7 +58,7 @@ test('reads that are all aborted', (t) =>
 test('a node without a seat cannot know what it asks for: members answer it a little in each turn', (t) =>
   withInside(async (cluster) => {
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
-    const client = await cluster.start(4, { threads: 0, clusterSize: 1, join: [cluster.name(1)] });
+    const client = await cluster.start(4, { threads: 0, clusterSize: 1, peers: [cluster.name(1)] });
     await client.ready();
     for (const key of KEYS) await kvOf(member as Quorate).set(key, 'x'.repeat(500_000));
     let [inTurn, most] = [0, 0];

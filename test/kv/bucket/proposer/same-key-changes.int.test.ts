@@ -14,11 +14,11 @@ const codeOf = ({ code, outcome }: StoreError): string => `${code} ${outcome}`;
 const PATIENCE = { timeoutMs: 60_000 };
 
 async function start(t: TestContext, ...numbers: number[]): Promise<[Quorate, ...Quorate[]]> {
-  const founders = numbers.map((number) => `n${number}@127.0.0.1`);
-  const common = { cookie: 'secret', epmd: { port: await freePort() }, founders, clusterSize: founders.length };
+  const peers = numbers.map((number) => `n${number}@127.0.0.1`);
+  const common = { cookie: 'secret', epmd: { port: await freePort() }, peers, clusterSize: peers.length };
   const nodes: Quorate[] = [];
   t.after(() => Promise.all(nodes.map((node) => node.stop())));
-  for (const name of founders)
+  for (const name of peers)
     nodes.push(await startQuorate({ ...common, name, dataDir: null, bootstrap: 'new', logger: false }));
   await Promise.all(nodes.map((node) => node.ready()));
   return nodes as [Quorate];

@@ -29,7 +29,7 @@ test('a holder with a longer lease than the members stops when it learns that th
   withInside(async (cluster) => {
     const options = { clusterSize: 1, storage: 'memory', leaseMs: 1000 } as const;
     const [member] = (await cluster.startSettledWith(options, 1)) as [Quorate];
-    const client = await cluster.start(2, { clusterSize: 1, join: [cluster.name(1)], leaseMs: 700_000 });
+    const client = await cluster.start(2, { clusterSize: 1, peers: [cluster.name(1)], leaseMs: 700_000 });
     await client.ready();
     const work = async (hold: Hold): Promise<void> => {
       await cluster.crash(member);

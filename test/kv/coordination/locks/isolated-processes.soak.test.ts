@@ -66,11 +66,11 @@ test('an isolated function in an endless loop is terminated when it loses its lo
   ));
 
 async function startPair(t: TestContext): Promise<{ member: Quorate; client: Quorate }> {
-  const founders = ['n1@127.0.0.1'];
+  const peers = ['n1@127.0.0.1'];
   const options = {
     cookie: 'secret',
     clusterSize: 1,
-    founders,
+    peers,
     dataDir: null,
     bootstrap: 'new',
     logger: false,
@@ -140,7 +140,7 @@ test('a holder survives a block of its own thread, but loses the lock in time if
   const both = {
     cookie: 'secret',
     clusterSize: 1,
-    founders: ['n1@127.0.0.1'],
+    peers: ['n1@127.0.0.1'],
     dataDir: null,
     bootstrap: 'new',
   } as const;

@@ -279,7 +279,7 @@ test('non-voting nodes that cannot reach each other hand over and steal locks pr
     await settled(...(await Promise.all([1, 2, 3].map(startMember))));
     const resolve = (name: string): { host: string; port: number } | null =>
       portOf(name) <= 41_003 ? { host: '127.0.0.1', port: portOf(name) } : null;
-    const options = { resolve, join: [cluster.name(1)] };
+    const options = { resolve, peers: [cluster.name(1)] };
     const [a, b] = await Promise.all([cluster.start(4, options), cluster.start(5, options)]);
     await Promise.all([a.ready(), b.ready()]);
 

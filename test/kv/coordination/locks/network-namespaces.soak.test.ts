@@ -23,10 +23,10 @@ async function withHosts(fn: (programs: ThreePrograms, network: NamespaceNetwork
   const network = await NamespaceNetwork.open([1, 2, 3, 4]);
   const programs: LockProgram[] = [];
   try {
-    const founders = [1, 2, 3].map((number) => `n${number}@${network.placeOf(number).listen.host}`);
-    for (const [index, name] of founders.entries()) {
+    const peers = [1, 2, 3].map((number) => `n${number}@${network.placeOf(number).listen.host}`);
+    for (const [index, name] of peers.entries()) {
       const { execPath = '', execArgv = [] } = network.placeOf(index + 1);
-      const options = { name, cookie: 'hosts', founders, dataDir: null, bootstrap: 'new', logger: false, leaseMs };
+      const options = { name, cookie: 'hosts', peers, dataDir: null, bootstrap: 'new', logger: false, leaseMs };
       programs.push(new NodeProgram<LockOp>(options, { program: LOCK_PROGRAM, execPath, execArgv }));
     }
     await Promise.all(programs.map((one) => one.started()));

@@ -33,7 +33,7 @@ async function startBehindProxies(t: TestContext): Promise<[ThreePrograms, Proxy
     const options = {
       routes: Object.fromEntries(routes),
       epmd: undefined,
-      founders: numbers.map((i) => cluster.name(i)),
+      peers: numbers.map((i) => cluster.name(i)),
     };
     const program = (await cluster.start(number, options)) as unknown as LockProgram;
     network.moved(number, (await program.ask('port')) as number);

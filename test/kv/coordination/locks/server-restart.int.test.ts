@@ -34,7 +34,7 @@ for (const clusterSize of [1, 3])
 test('a waiter continues to wait when the system thread dies, and its former entry is removed', async (t) => {
   const all = { cookie: 'secret', epmd: { port: await freePort() }, logger: false, dataDir: null } as const;
   const start = async (options: QuorateOptions): Promise<Quorate> => {
-    const quorate = await startQuorate({ ...all, clusterSize: 1, founders: ['a@127.0.0.1'], ...options });
+    const quorate = await startQuorate({ ...all, clusterSize: 1, peers: ['a@127.0.0.1'], ...options });
     t.after(() => quorate.stop());
     await quorate.ready();
     return quorate;

@@ -15,11 +15,11 @@ const onThread = { id: 'far', start: { server: Where, thread: 2 } };
 
 /** Only the first node has worker threads. */
 async function startNodes(t: TestContext, clusterSize: number): Promise<[Quorate, ...Quorate[]]> {
-  const founders = Array.from({ length: clusterSize }, (_, i) => `n${i + 1}@127.0.0.1`);
+  const peers = Array.from({ length: clusterSize }, (_, i) => `n${i + 1}@127.0.0.1`);
   const epmd = { port: await freePort() };
   const common = { cookie: 'secret', epmd, dataDir: null, logger: false, bootstrap: 'new', leaseMs: 3000 } as const;
   const nodes = await Promise.all(
-    founders.map((name, i) => startQuorate({ ...common, name, founders, clusterSize, threads: i === 0 ? 2 : 0 })),
+    peers.map((name, i) => startQuorate({ ...common, name, peers, clusterSize, threads: i === 0 ? 2 : 0 })),
   );
   t.after(() => Promise.all(nodes.map((node) => node.stop())));
   await Promise.all(nodes.map((node) => node.ready()));
