@@ -89,7 +89,12 @@ export async function* streamCells(
     const look = (): Promise<Asked | null> =>
       despiteStalls(at, bucket, asker, () => askMembers(at, bucket, selector, from), isByQuorum);
     const askPart = (isAgain: boolean): Promise<Told | null> =>
-      askQuorum(at, isAgain, () => lookInTurn(at, `members of ${bucket}`, look, asker.onWait, isByQuorum));
+      askQuorum(
+        at,
+        isAgain,
+        () => state.awaitsQuorum && asker.signal?.aborted !== true,
+        () => lookInTurn(at, `members of ${bucket}`, look, asker.onWait, isByQuorum),
+      );
     const told = await askPart(false);
     if (told === null) return yield null;
     const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
@@ -130,16 +135,16 @@ function isByQuorum(asked: Asked | null): boolean {
 async function askQuorum(
   { env }: Scheduler,
   isAgain: boolean,
+  awaitsQuorum: () => boolean,
   askAll: () => Promise<Asked | null>,
 ): Promise<Told | null> {
   const deadlineMs = env.now() + VOTES_MS;
   for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
     const asked = await askAll();
-    if (asked === null) return null;
-    const parts = asked.parts.flatMap(([, part]) => (part === null ? [] : [part]));
-    const quorum = quorumSize(asked.config.size);
-    if (parts.length >= quorum) return joinParts(parts, asked.config, isAgain);
-    if (parts.length + asked.idleCount < quorum || env.now() >= deadlineMs) return null;
+    const parts = asked?.parts.flatMap(([, part]) => (part === null ? [] : [part])) ?? [];
+    if (asked !== null && isByQuorum(asked)) return joinParts(parts, asked.config, isAgain);
+    const isConnected = asked !== null && parts.length + asked.idleCount >= quorumSize(asked.config.size);
+    if (!(isConnected || awaitsQuorum()) || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
 }

@@ -21,8 +21,9 @@ import { readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { list } from '../server/list-names.ts';
 import { randomId } from '../server/random-id.ts';
+import { readCookieIn } from '../storage/cookie-file.ts';
 import type { AskedNode } from './commands.ts';
-import { givenCookie, keptCookie } from './cookie.ts';
+import { givenCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
 import { dataDirectory, nodesIn } from './local-state.ts';
 import { tell } from './print.ts';
@@ -44,7 +45,7 @@ export interface Asking {
 export async function startAsking(asked: AskedNode): Promise<Asking> {
   // This is lazy, because a user without a home directory can still pass the name and the cookie.
   const localDirectory = (): string => dataDirectory(asked.dataDir);
-  const cookie = givenCookie(asked) ?? keptCookie(localDirectory());
+  const cookie = givenCookie(asked) ?? (await readCookieIn(localDirectory()));
   const names = await namesToAsk(asked);
   if (cookie === null) {
     if (names.length === 0) throw unreachable(names);

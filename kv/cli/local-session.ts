@@ -15,7 +15,8 @@ import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { PaxosRoles } from '../roles/index.ts';
 import { CommandError, exitOf } from './exit-codes.ts';
-import { givenCookie, keepCookie } from './cookie.ts';
+import { ensureCookie } from '../storage/cookie-file.ts';
+import { givenCookie } from './cookie.ts';
 import { nodeDirectory, openDataDirectory, dataDirectory } from './local-state.ts';
 import { createHelp } from './help.ts';
 import { createInspection } from './inspect.ts';
@@ -35,7 +36,7 @@ const UNREAD = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((na
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const directory = dataDirectory(command.dataDir);
   await openDataDirectory(directory);
-  const cookie = givenCookie(command) ?? keepCookie(directory, realEnv);
+  const cookie = givenCookie(command) ?? (await ensureCookie(directory));
   const quorate = await startFirstFree(command, directory, cookie, events);
   try {
     await refuseOtherCookies(quorate.node, initialMembersOf(command, quorate));

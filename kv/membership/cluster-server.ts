@@ -2,7 +2,7 @@
  * The cluster service of a node. It owns the node's replica, feeds the membership state machine (core.ts) and carries
  * out its effects. While the hard state is being saved, messages wait.
  */
-import { isDown, isPid, type Atom, type Down, type Env, type Pid, type Ref } from '../../runtime/index.ts';
+import { hasCode, isDown, isPid, type Atom, type Down, type Env, type Pid, type Ref } from '../../runtime/index.ts';
 import {
   equalTerms,
   innerOf,
@@ -33,7 +33,7 @@ import { tellStep } from '../server/start-steps.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { defaultDataDir } from '../storage/default-directory.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
-import { Replica } from '../storage/replica.ts';
+import { Replica, type ReplicaOptions } from '../storage/replica.ts';
 import type { Storage } from '../storage/storage.ts';
 import { isClusterCall, isClusterCast, type BucketUp, type ClusterCall, type ClusterCast } from './calls.ts';
 import { createState, step, tickAfterMs } from './core.ts';
@@ -43,6 +43,7 @@ import { peerTerm, readPeerTerm } from './messages.ts';
 import type { CheckedClusterOptions } from './options.ts';
 import { lastingNames } from './peers.ts';
 import { canSave, type Context, type Effect, type Input, type State } from './state.ts';
+import { standBy } from './standby.ts';
 import { StatusLog } from './status-log.ts';
 import { statusOf } from './status.ts';
 import { Subscribers } from './subscribers.ts';
@@ -78,6 +79,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override readonly tells: Shape = isClusterCast;
   #env!: Env;
   #replica!: Replica;
+  /** It replaces `#replica` with the input `tookOver`. */
+  #nextReplica!: Replica;
   #state!: State;
   #subscribers!: Subscribers;
   #transferServer!: TransferServer;
@@ -106,13 +109,13 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const dataDir = options.dataDir === undefined ? defaultDataDir(self.node) : options.dataDir;
     const onProgress = (): void => tellStep(scheduler, `the data directory ${dataDir}`);
     onProgress();
-    const replica = (this.#replica = await Replica.open(scheduler, { name: self.node, dataDir, storage, env }));
-    const close = (): void => {
-      this.#transfer?.cancel();
-      replica.close();
-    };
-    if (self.signal.aborted) close();
-    else onAbort(self.signal, close);
+    if (!self.signal.aborted) onAbort(self.signal, () => this.#transfer?.cancel());
+    const { isLocal } = options;
+    const open = (): Promise<Replica> => this.#open({ dataDir, storage, isLocal });
+    const own = await open().catch((error: unknown) =>
+      isLocal && hasCode(error, 'state_in_use') ? null : Promise.reject(error as Error),
+    );
+    const replica = (this.#replica = own ?? (await this.#open({ dataDir: null, storage: 'memory' })));
     this.#subscribers = new Subscribers(self);
     this.#transferServer = new TransferServer(self, replica);
     this.#logLimit = new LogLimit(() => env.now());
@@ -122,11 +125,37 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     );
     // Without other members there is nothing to serve from, and nothing to copy from.
     if (failure !== null && (replica.saved.config?.members.length ?? 1) === 1) throw failure;
-    this.#statusLog = new StatusLog(env.now());
-    this.#state = createState({ ...options, leaseMs, buckets }, replica.saved, env.systemTime(), this.#context());
+    this.#statusLog = new StatusLog(env.now(), isLocal);
+    const settings = { ...options, leaseMs, buckets, mayBootstrap: options.mayBootstrap && own !== null };
+    this.#state = createState(settings, replica.saved, env.systemTime(), this.#context());
     if (failure !== null) await this.#step(this.#trouble(failure));
     await this.#tick();
+    if (own === null && dataDir !== null) {
+      const onVoter = (name: NodeName): void => this.#post({ kind: 'discovered', names: [name], failure: null });
+      void standBy(self, { dataDir, onVoter, takeOver: async () => this.#takeOver(await open()) });
+    }
     return Next.ok(null);
+  }
+
+  /** The replica is closed when this process exits. */
+  async #open(options: Omit<ReplicaOptions, 'name' | 'env'>): Promise<Replica> {
+    const { self } = this;
+    const replica = await Replica.open(innerOf(self).scheduler, { ...options, name: self.node, env: this.#env });
+    if (self.signal.aborted) replica.close();
+    else onAbort(self.signal, () => replica.close());
+    return replica;
+  }
+
+  /** The service keeps answering while the tables are read. The node's other processes, and so its locks, continue. */
+  async #takeOver(replica: Replica): Promise<void> {
+    if (this.self.signal.aborted) return;
+    const failure = await replica.openTables(this.#onDiskError).then(
+      () => null,
+      (error: StateError) => error,
+    );
+    this.#nextReplica = replica;
+    this.#post({ kind: 'tookOver' });
+    if (failure !== null) this.#onDiskError(failure);
   }
 
   protected override async onCall(
@@ -240,6 +269,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const state = this.#state;
     for (let input: Input | null = first; input !== null;) {
       const { hard } = state;
+      if (input.kind === 'tookOver') this.#replica = this.#nextReplica;
       const context = this.#context();
       if (input.kind === 'trouble') this.#replica.closeTables();
       step(state, input, context);

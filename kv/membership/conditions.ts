@@ -37,6 +37,7 @@ function planCondition(state: State, plan: Proposal | Blocked): Condition {
   const copiedKeys = Math.max(0, ...state.nodes.map((node) => (nodes.includes(node.name) ? node.copiedKeys : 0)));
   if (isProposal(plan)) return { code: 'step_pending', nodes, step: plan.step.kind, copiedKeys };
   const code = plan.blocked;
+  if (settings.isLocal && (code === 'no_quorum' || code === 'cluster_not_found')) return { code: 'voter_unavailable' };
   switch (code) {
     case 'bootstrap_waiting':
       return { code, nodes, needed: quorumSize(Math.max(settings.clusterSize, settings.initialMembers.length)) };
@@ -92,7 +93,7 @@ export function warnings({ settings }: State, { config, nodes }: Roster): Condit
   if (config.size !== settings.clusterSize && settings.takesAnySize !== true)
     found.push({ code: 'cluster_size_differs', configuredSize: settings.clusterSize, clusterSize: config.size });
   const inMemory = nodes.filter((node) => node.storage === 'memory' && !isGuest(node));
-  if (config.storage === 'disk' && inMemory.length > 0)
+  if (config.storage === 'disk' && inMemory.length > 0 && !settings.isLocal)
     found.push({ code: 'storage_differs', nodes: namesOf(inMemory) });
   return found;
 }

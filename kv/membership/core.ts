@@ -11,7 +11,7 @@ import { destroyedEpoch, withoutTables, type HardState } from '../storage/hard-s
 import { driveTransfer, onTransferEvent } from './catch-up.ts';
 import { addBucket, admitBuckets, expiredBucket } from './ephemeral.ts';
 import type { NodeStatus, PeerMessage, Trouble } from './messages.ts';
-import { acceptedPeers, announce, onDown, onStatus } from './peers.ts';
+import { acceptedPeers, announce, dropFormerVoter, onDown, onStatus } from './peers.ts';
 import { planNext } from './planner.ts';
 import { closeRequest, currentRequest, openRequest, settleRequests } from './requests.ts';
 import { namesOf, Roster } from './roster.ts';
@@ -103,6 +103,8 @@ function apply(state: State, input: Input, context: Context): void {
       return closeRequest(state, input.id);
     case 'opened':
       return onOpened(state, context);
+    case 'tookOver':
+      return onTookOver(state, context);
     case 'trouble':
       return onTrouble(state, input.trouble, context);
     default:
@@ -143,6 +145,12 @@ function onOpened(state: State, { effects }: Context): void {
   Object.assign(state, { trouble: null, isOpening: false, hasPartialCopy: false });
 }
 
+/** The node continues as the member that the directory holds. The planner then gives that member its new name. */
+function onTookOver(state: State, { saved }: Context): void {
+  Object.assign(state, { hard: saved, join: [], settings: { ...state.settings, mayBootstrap: true } });
+  dropFormerVoter(state, saved);
+}
+
 /** Updates the statuses and the plan. */
 function survey(state: State, context: Context): void {
   const { config } = state.hard;
@@ -157,6 +165,7 @@ function survey(state: State, context: Context): void {
     join: state.join.filter((name) => name !== own.name),
     discoveryMs: awaitsAnswers(state) ? DISCOVERY_MS : 0,
     leaseMs: state.settings.leaseMs,
+    isLocal: state.settings.isLocal,
     destroy: bucketToDestroy(state, request) ?? expiredBucket(state),
   });
 }

@@ -15,6 +15,7 @@ export interface ConditionFields {
   cluster_not_found: Nodes;
   /** `joining` are connected nodes that have no vote yet. */
   no_quorum: Nodes & { available: number; needed: number; joining: readonly string[] };
+  voter_unavailable: object;
   state_unavailable: Nodes;
   state_lost: Nodes & { storage: StorageKind };
   catching_up: Nodes & { copiedKeys: number };
@@ -127,6 +128,10 @@ export const CONDITIONS: LogTable<ConditionFields> = {
       `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${list(f.nodes)}` : ''}.`,
   ),
   no_quorum: warn(noQuorumText),
+  voter_unavailable: warn(
+    () =>
+      'The process that holds the lock on the data directory is not serving. It may be reading a large store. If it is paused, resume or kill it.',
+  ),
   state_unavailable: warn(
     (f) =>
       `Too few members have complete data. Start or repair ${list(f.nodes)}. Only if their data is permanently lost, run ${FORCE}.`,

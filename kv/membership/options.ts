@@ -48,6 +48,8 @@ export interface CheckedClusterOptions {
   /** A cluster may exist on nodes that this node does not know, so it waits for them to dial before it bootstraps. */
   readonly listensFirst?: boolean;
   readonly takesAnySize?: boolean;
+  /** Local mode: the node that holds the lock on `dataDir` is the only member, and the others stand by. */
+  readonly isLocal?: boolean;
 }
 
 type Given = { readonly [Name in keyof ClusterOptions]: ClusterOptions[Name] | undefined };

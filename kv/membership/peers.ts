@@ -1,5 +1,5 @@
 /** Finds the other nodes, decides which of them belong to this cluster, and keeps them informed (PROTOCOL.md, 8.4). */
-import type { NodeName } from '../paxos/messages.ts';
+import type { Member, NodeName } from '../paxos/messages.ts';
 import type { NodeStatus, StatusMessage } from './messages.ts';
 import { namesOf } from './roster.ts';
 import { learn, type Context, type Peer, type State } from './state.ts';
@@ -19,6 +19,8 @@ export function peerNamed(state: State, name: NodeName): Peer {
 
 /** The nodes that this node keeps dialing, and its own name. */
 export function lastingNames({ hard, settings, join, requests }: State): Set<NodeName> {
+  // The member's name may be that of a dead process, or of the application whose directory was copied to this one.
+  if (settings.isLocal) return new Set([hard.name, ...join]);
   const members = [...(hard.config?.members ?? []), ...(hard.config?.prev?.members ?? [])];
   const joining = requests.flatMap(({ request }) => (request.kind === 'replaceMember' ? request.joining : []));
   return new Set([hard.name, ...settings.initialMembers, ...join, ...namesOf(members), ...joining]);
@@ -26,6 +28,11 @@ export function lastingNames({ hard, settings, join, requests }: State): Set<Nod
 
 export function onStatus(state: State, message: StatusMessage, context: Context): void {
   const { status, answers, config, knows } = message;
+  if (state.settings.isLocal) {
+    // This node holds the lock, so the status is a late one from the previous voter.
+    if (status.id === state.hard.id) return;
+    dropFormerVoter(state, status);
+  }
   const peer = peerNamed(state, status.name);
   Object.assign(peer, { status, answers, dials: 0, dialAtMs: 0 });
   if (answers === 0) peer.told = '';
@@ -38,6 +45,12 @@ export function onStatus(state: State, message: StatusMessage, context: Context)
 export function onDown(state: State, name: NodeName): void {
   const peer = state.peers.get(name);
   if (peer !== undefined) Object.assign(peer, { status: null, answers: 0, told: '' });
+}
+
+/** In local mode, the next voter may appear with the member's id before the connection to the previous one closes. */
+export function dropFormerVoter(state: State, voter: Member): void {
+  for (const { name, status } of state.peers.values())
+    if (status?.id === voter.id && name !== voter.name) onDown(state, name);
 }
 
 type Identity = Pick<NodeStatus, 'name' | 'id' | 'startedAt'>;
@@ -73,6 +86,8 @@ export function refusalOf(state: State, peer: NodeStatus): Refusal | null {
 
 /** Initial members with different lists could bootstrap two clusters. Other nodes need to know only one of them. */
 function agreeOnBootstrap({ hard, settings }: State, peer: NodeStatus): boolean {
+  // Only the holder of the directory lock bootstraps.
+  if (settings.isLocal) return true;
   const own = settings.initialMembers;
   const common = own.filter((name) => peer.initialMembers.includes(name)).length;
   const [isInitial, isPeerInitial] = [own.includes(hard.name), peer.initialMembers.includes(peer.name)];

@@ -30,6 +30,8 @@ export interface Facts {
   readonly leaseMs: number;
   /** A bucket whose keys this node wants to delete. */
   readonly destroy: string | null;
+  /** In local mode the lock on the directory proves that the member's previous node has ended. */
+  readonly isLocal?: boolean | undefined;
 }
 
 export interface Proposal {
@@ -143,12 +145,12 @@ function planRecovery(roster: Roster, { leaseMs }: Facts): Plan {
 }
 
 /** A member replaces itself after a loss or a rename. A node with a new directory replaces its namesake. */
-function planRepair(roster: Roster, { discoveryMs }: Facts): Plan {
+function planRepair(roster: Roster, { discoveryMs, isLocal }: Facts): Plan {
   const lost = roster.nodesThatAre('lost').find((node) => roster.mayJoin(node));
   if (lost !== undefined) return replace(lost, lost);
   const renamed = roster.nodesThatAre('complete').find((node) => placeOf(roster.config, node) < 0);
   if (renamed !== undefined)
-    return { ...replace(renamed, renamed), copiesFirst: false, delayMs: RENAME_DELAY_MS + discoveryMs };
+    return { ...replace(renamed, renamed), copiesFirst: false, delayMs: isLocal ? 0 : RENAME_DELAY_MS + discoveryMs };
   for (const member of roster.membersThatAre('missing')) {
     const successor = roster.candidates.find(({ name }) => name === member.name);
     if (successor !== undefined) return replace(member, successor);

@@ -16,6 +16,7 @@ export interface Settings extends Pick<
 > {
   readonly listensFirst?: boolean | undefined;
   readonly takesAnySize?: boolean | undefined;
+  readonly isLocal?: boolean | undefined;
   readonly replaceAfterMs: number;
   /** How long a lock holder may continue after its last lease renewal. */
   readonly leaseMs: number;
@@ -87,7 +88,7 @@ export interface Transfer {
 }
 
 export interface State {
-  readonly settings: Settings;
+  settings: Settings;
   readonly startedAt: number;
   /** A step replaces it. The caller must save it before it carries out the effects of that step. */
   hard: HardState;
@@ -137,6 +138,8 @@ export type Input =
   | { readonly kind: 'request'; readonly id: number; readonly request: ClusterRequest; readonly timeoutMs: number }
   | { readonly kind: 'withdraw'; readonly id: number }
   | { readonly kind: 'opened' }
+  /** In local mode, this node has opened the data directory. `Context.saved` is the hard state in it. */
+  | { readonly kind: 'tookOver' }
   | { readonly kind: 'trouble'; readonly trouble: Trouble }
   | TransferEvent;
 

@@ -1,7 +1,7 @@
 /** What the cluster service tells the processes of a bucket on its node. */
 import type { Config, Member } from '../paxos/messages.ts';
 import { placeOf } from '../paxos/quorum.ts';
-import { isCount, isFlag, isText, listOf, object, orNull, union, type Shape } from '../server/shape.ts';
+import { isCount, isFlag, isText, listOf, object, optional, orNull, union, type Shape } from '../server/shape.ts';
 import { describeConditions } from './log-messages.ts';
 import { isConfig, isMember } from './messages.ts';
 import { memberOf } from './roster.ts';
@@ -20,6 +20,8 @@ export interface BucketView {
   readonly revision: number;
   /** This node votes, or is not about to. */
   readonly isSettled: boolean;
+  /** Operations wait for a quorum until they time out, because in local mode it is missing only briefly. */
+  readonly awaitsQuorum?: boolean;
   /** What the bucket is waiting for, as a message. */
   readonly waits: string | null;
 }
@@ -38,6 +40,7 @@ export const isViewCast: Shape = union({
       present: listOf(isMember),
       revision: isCount,
       isSettled: isFlag,
+      awaitsQuorum: optional(isFlag),
       waits: orNull(isText),
     }),
   },
@@ -60,6 +63,7 @@ export function viewsOf(state: State, status: ClusterStatus, revision: number): 
       present: available.filter(({ buckets }) => buckets.includes(bucket)).map(memberOf),
       revision,
       isSettled,
+      awaitsQuorum: state.settings.isLocal === true,
       waits: describeConditions(conditions).join(' ') || null,
     };
   };

@@ -14,6 +14,26 @@ export const NODE_ERRORS = {
     'badarg',
     'startQuorate: the node has no name. Pass a name such as n1@127.0.0.1, or set QUORATE_NAME.',
   ],
+  several_modes: [
+    'badarg',
+    'startQuorate: several deployment modes are selected (<modes>). Keep only one, in the options and in the QUORATE_ variables.',
+  ],
+  missing_mode: [
+    'badarg',
+    'startQuorate: local is false, and no other mode is selected. Set postgres, redis or peers.',
+  ],
+  local_on_platform: [
+    'badarg',
+    'startQuorate: this instance runs on <platform> (<variable> is set), where local mode would run every job once per machine. Set postgres, redis or peers (QUORATE_POSTGRES, QUORATE_REDIS, QUORATE_PEERS). If there is only ever one machine, set local: true (QUORATE_LOCAL=true).',
+  ],
+  not_in_local_mode: [
+    'badarg',
+    'startQuorate: <argument> does not apply in local mode. Remove it, or set peers to run a cluster of several machines.',
+  ],
+  memory_in_local_mode: [
+    'badarg',
+    "startQuorate: storage: 'memory' does not apply in local mode, whose processes share their data on disk. For a temporary store of this process alone, pass dataDir: null.",
+  ],
   reserved_bucket: [
     'badarg',
     "startQuorate: <bucket> is the bucket for locks and schedules and cannot be listed in buckets. It uses the node's storage option.",

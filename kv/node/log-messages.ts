@@ -25,7 +25,8 @@ export interface StoreFailureFields {
 }
 
 export interface NodeLogFields extends ClusterLogFields, StoreFailureFields {
-  node_started: BucketsByStorage & { node: string };
+  node_started: BucketsByStorage & { node: string; dataDir?: string };
+  local_in_container: object;
   node_ready: { node: string };
   store_start_slow: { elapsedMs: number; step: string };
   store_thread_killed: Blocked;
@@ -62,10 +63,11 @@ export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
 
 const detail = (fields: { detail: string }): string => fields.detail;
 const blocked = ({ blockedBy }: Blocked): string => (blockedBy === null ? 'blocked' : `blocked by ${blockedBy}`);
-function startedText({ node, memory, disk }: NodeLogFields['node_started']): string {
+function startedText({ node, memory, disk, dataDir }: NodeLogFields['node_started']): string {
   const risk = 'Data in memory is lost if a majority of the members stops.';
   return [
     `${node} has started.`,
+    ...(dataDir === undefined ? [] : [`Local mode, with the data directory ${dataDir}.`]),
     ...labelled('In memory', memory),
     ...labelled('On disk', disk),
     ...(memory.length === 0 ? [] : [risk]),
@@ -81,6 +83,10 @@ const STORE_FAILURES: LogTable<StoreFailureFields> = {
 
 export const NODE_LOG: LogTable<NodeLogFields> = {
   node_started: info(startedText),
+  local_in_container: warn(
+    () =>
+      'Local mode coordinates only the processes in this container, so each further container runs every job again. Set postgres, redis or peers. If there is only one container, set local: true (QUORATE_LOCAL=true).',
+  ),
   ...CONDITIONS,
   ...MEMBERSHIP_EVENTS,
   ...STORE_FAILURES,

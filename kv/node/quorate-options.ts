@@ -29,7 +29,10 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
  * `_TLS_KEY`, `_TLS_CA`, or from the file that the same name with `_FILE` says.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptions {
-  /** Selects local mode where it is not the default: on a hosting platform, or together with `name`. */
+  /**
+   * Selects local mode where it is not the default: on a hosting platform, or together with `name`. With false, a start
+   * without `peers`, `postgres` or `redis` is refused.
+   */
   readonly local?: boolean;
   /** Selects Postgres mode: the URL of a database that all instances share. It needs the package `pg`. */
   readonly postgres?: string;

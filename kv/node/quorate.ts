@@ -11,7 +11,7 @@
  */
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
-import { LocalNode, type Env } from '../../runtime/index.ts';
+import { hasCode, LocalNode, type Env, type QuorateError } from '../../runtime/index.ts';
 import {
   assertKnown,
   assertNodeOptions,
@@ -46,6 +46,7 @@ import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
 import { metricsText } from './metric-families.ts';
+import type { Deployment } from './modes/deployment.ts';
 import { planDeployment } from './modes/select.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
 import {
@@ -62,6 +63,8 @@ import { endOnSignals, forget, forgetAfter, guardStop, stopAtEnd } from './signa
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
+
+const PORT_ATTEMPTS = 3;
 
 export interface Quorate {
   readonly node: LocalNode;
@@ -109,14 +112,15 @@ export interface Quorate {
 }
 
 /**
- * Starts a node of the cluster. A second call with the same options returns the running node, so modules that are
- * evaluated again (Next.js in development) keep their node.
+ * Starts a node of the cluster. Without options, the processes of the application on this machine coordinate through
+ * the directory `.quorate` (docs/local.md). A second call with the same options returns the running node, so modules
+ * that are evaluated again (Next.js in development) keep their node.
  *
  * Rejects with `badarg`, the errors of `LocalNode.start` (`name_taken`, `port_in_use`, ...), `state_in_use`,
  * `state_damaged`, `state_foreign`, `state_unusable` and `timeout`.
  *
  * ```ts
- * const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret' });
+ * const quorate = await startQuorate();
  * await quorate.ready();
  * ```
  */
@@ -124,13 +128,31 @@ export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate>
   assertOptions(given, 'startQuorate');
   const options: QuorateOptions = withEnvironment(given, process.env);
   assertQuorateOptions(options);
-  return startOnce(options, () => startNode(options));
+  return startOnce(options, () => deploy(options));
 }
 
-async function startNode(options: QuorateOptions): Promise<RunningQuorate> {
-  const { buckets = [], locks = true, health, stopOnSignals: isStoppedBySignals = true } = options;
+async function deploy(options: QuorateOptions): Promise<RunningQuorate> {
+  const { buckets = [], locks = true } = options;
   const own = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
-  const deployment = await planDeployment(options, process.env);
+  for (let attempt = 1; ; attempt++) {
+    const deployment = await planDeployment(options, process.env);
+    try {
+      return await startNode(options, deployment, own);
+    } catch (error) {
+      const isProbePort =
+        hasCode(error, 'port_in_use') && (error as QuorateError).details['port'] === options.health?.port;
+      if (!hasCode(error, 'port_in_use') || isProbePort || !deployment.hasRandomPort || attempt === PORT_ATTEMPTS)
+        throw error;
+    }
+  }
+}
+
+async function startNode(
+  options: QuorateOptions,
+  deployment: Deployment,
+  own: TreeOptions['buckets'],
+): Promise<RunningQuorate> {
+  const { locks = true, health, stopOnSignals: isStoppedBySignals = true } = options;
   const { finder, store } = deployment;
   const nodeOptions = { ...nodeOptionsOf(options), ...deployment.node };
   const tree = { ...store, buckets: own };
@@ -154,7 +176,8 @@ async function startNode(options: QuorateOptions): Promise<RunningQuorate> {
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, options, probes, finder);
     await running.start();
-    const stored = bucketsByStorage(own, tree.storage);
+    const { isLocal, dataDir } = tree.options;
+    const stored = { ...bucketsByStorage(own, tree.storage), ...(isLocal && dataDir ? { dataDir } : {}) };
     writeLog(loggerOf(options), logLine(NODE_LOG, node.name, { code: 'node_started', node: node.name, ...stored }));
     onStarted?.();
     if (options.env === undefined) stopAtEnd(running, takesSignals);

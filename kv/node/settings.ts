@@ -14,6 +14,7 @@ type Settings = Partial<QuorateOptions>;
 
 /** By variable, without `QUORATE_`: what it sets. */
 const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Settings>> = {
+  LOCAL: (text, variable) => ({ local: flagOf(text, variable) }),
   POSTGRES: (postgres) => ({ postgres }),
   REDIS: (text) => ({ redis: listOf(text) }),
   NAMESPACE: (namespace) => ({ namespace }),
@@ -31,15 +32,26 @@ const KNOWN: readonly string[] = [...Object.keys(VARIABLES), ...TLS.map((name) =
 /** Set by the command `quorate lock`, and by Kubernetes for a service that is called so. */
 const SET_BY_OTHERS = /^QUORATE_LOCK_TOKEN$|_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_|$)/;
 
+const MODES = ['local', 'peers', 'postgres', 'redis'] as const;
+type Mode = (typeof MODES)[number];
+
+/** The deployment modes that the options select explicitly. */
+export function modesIn(options: Settings): Mode[] {
+  return MODES.filter((mode) => options[mode] !== undefined && options[mode] !== false);
+}
+
 /** The given options, and for those that are missing the environment's. @throws `badarg`, with the variable's name */
 export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv): Settings {
   // simulated nodes are what their test says, wherever it runs
   const environment = options.env === undefined ? variables : {};
   const given = definedOf(options);
+  // A mode in code overrides the mode of the environment, except for `local: true`. A fleet that ignored
+  // QUORATE_POSTGRES would run every job on every machine, so that combination is left to be refused.
+  const overridden: readonly string[] = modesIn(given).some((mode) => mode !== 'local') ? MODES : [];
   const found: Settings[] = [];
   for (const [name, toSettings] of Object.entries(VARIABLES)) {
     // what does not count is not read: its file may be missing, or a pipe that was read already
-    if (optionOf(name) in given) continue;
+    if (optionOf(name) in given || overridden.includes(optionOf(name))) continue;
     const text = readVariable(`QUORATE_${name}`, environment);
     if (text !== null) found.push(toSettings(text, `QUORATE_${name}`));
   }
@@ -109,6 +121,11 @@ export function readVariable(name: string, environment: NodeJS.ProcessEnv): stri
   } catch (error) {
     throw nodeError('variable_file_unusable', { variable: name, why: showFileError(error, file) });
   }
+}
+
+function flagOf(text: string, variable: string): boolean {
+  if (['true', '1', 'false', '0'].includes(text)) return text === 'true' || text === '1';
+  throw runtimeError('invalid_variable', { variable, expected: 'true or false', received: text });
 }
 
 function wholeOf(text: string, variable: string): number {

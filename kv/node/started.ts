@@ -27,11 +27,12 @@ const started = new Map<string, Started>();
 export async function startOnce<T extends Stoppable>(options: QuorateOptions, start: () => Promise<T>): Promise<T> {
   // Simulated nodes, and those with a network of their own, live in other worlds: there the name says nothing.
   if (options.env !== undefined || options.transport !== undefined) return start();
-  const { name = '' } = options;
   // at once: a node that starts again would else come behind those that were started after it
   for (const [its, { running }] of started)
     if (running !== null && hasStopped(running.node.scheduler)) started.delete(its);
   const as = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
+  // Nodes without a name never conflict, so only their options tell them apart.
+  const { name = as } = options;
   const former = started.get(name);
   const running = (await former?.quorate.catch(() => undefined)) as T | undefined;
   if (running?.isStopping === false) return former?.as === as ? running : start();

@@ -31,8 +31,11 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   const config = proposer.config;
   proposer.running.delete(operation.ballot.round);
   if (config === null || !hasQuorum(proposer)) {
-    if (!operation.isExposed) return answer(proposer, operation, { kind: 'no_quorum' }, out);
-    return backOff(proposer, operation, nowMs, out);
+    if (operation.isExposed) return backOff(proposer, operation, nowMs, out);
+    if (!proposer.awaitsQuorum) return answer(proposer, operation, { kind: 'no_quorum' }, out);
+    // `running` is keyed by round, so an operation needs a round of its own even before its first attempt.
+    operation.ballot = { epoch: 0, round: ++proposer.clock, proposer: proposer.number };
+    return backOff(proposer, operation, nowMs, out, IDLE_BASE_MS);
   }
   const isFirst = operation.attempts === 0;
   // Those who do not vote say so at once, while each attempt in vain costs the others a write: one asks for all.

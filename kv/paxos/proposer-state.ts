@@ -56,6 +56,8 @@ export interface Proposer {
   idle: number;
   /** If the others are no quorum, nothing is tried again before. */
   idleUntilMs: number;
+  /** Without a quorum, operations wait until their deadline instead of ending at once. */
+  awaitsQuorum: boolean;
   /** Smoothed time until a quorum has answered. */
   roundTripMs: number;
   /** By the round of the present ballot or read id. */

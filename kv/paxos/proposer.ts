@@ -44,6 +44,7 @@ export function createProposer(number: number, limits: ProposerLimits = PROPOSER
     connected: 0,
     idle: 0,
     idleUntilMs: 0,
+    awaitsQuorum: false,
     roundTripMs: 1,
     running: new Map(),
     cache: new KeyMap(),

@@ -3,6 +3,7 @@
  *
  *   hard-state      the member's id, its configuration and its vote (hard-state.ts)
  *   lock-*          the socket of the process that has it open (directory-lock.ts)
+ *   cookie          in local mode, the cookie of the processes that share it (cookie-file.ts)
  *   buckets/        the tables (files.ts)
  */
 import { join } from 'node:path';
@@ -28,10 +29,10 @@ export class DataDirectory {
   readonly #folder: Folder;
   readonly #lock: DirectoryLock | null;
 
-  /** Creates the directory if it is missing. Rejects with `state_in_use` and `state_unusable`. */
-  static async open(path: string, env: Env): Promise<DataDirectory> {
+  /** Creates the directory if it is missing. Rejects with `state_in_use` and `state_unusable`. See `lockDirectory`. */
+  static async open(path: string, env: Env, holder?: string): Promise<DataDirectory> {
     // A simulated disk has only one user.
-    return new DataDirectory(path, env, env.folder === undefined ? await lock(path) : null);
+    return new DataDirectory(path, env, env.folder === undefined ? await lock(path, holder) : null);
   }
 
   private constructor(path: string, env: Env, held: DirectoryLock | null) {
@@ -79,10 +80,10 @@ async function tableFilesIn(path: string, env: Env): Promise<string[]> {
   return (await folderAt(join(path, TABLES), env).list()).filter((name) => generationOf(name) !== null);
 }
 
-async function lock(path: string): Promise<DirectoryLock> {
+async function lock(path: string, holder?: string): Promise<DirectoryLock> {
   try {
     await withTimeout(makeFolder(path), realEnv);
-    const locked = lockDirectory(path);
+    const locked = lockDirectory(path, holder);
     return await withTimeout(locked, realEnv, LOCK_POLLS).catch((error: unknown) => {
       locked.then((late) => late.release()).catch(() => undefined);
       throw error;
@@ -127,7 +128,7 @@ export async function inspectDataDirectory(path: string): Promise<DirectoryConte
  * `state_unusable`.
  */
 export async function resetDataDirectories(paths: readonly string[]): Promise<void> {
-  const locks = await Promise.allSettled(paths.map(lock));
+  const locks = await Promise.allSettled(paths.map((path) => lock(path)));
   try {
     for (const one of locks) if (one.status === 'rejected') throw one.reason;
     for (const path of paths) await removeState(path).catch((error: unknown) => Promise.reject(unusable(path, error)));

@@ -8,10 +8,10 @@
  * refuses connections is therefore permanently dead, and can be removed.
  */
 import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
-import { connect, createServer, type Server } from 'node:net';
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
-import { io, realEnv, sleep } from '../../runtime/internal.ts';
+import { io, onAbort, realEnv, sleep } from '../../runtime/internal.ts';
 import { randomId } from '../server/random-id.ts';
 
 const PREFIX = 'lock-';
@@ -40,14 +40,15 @@ export class DirectoryInUse extends Error {
 
 /**
  * Rejects with `DirectoryInUse` if another process or thread still holds the lock after a few seconds, and with errors
- * of the file system.
+ * of the file system. A caller that passes its name as `holder` shares the directory with others that use
+ * `followHolder`, and is rejected without a wait.
  */
-export async function lockDirectory(directory: string): Promise<DirectoryLock> {
-  const deadline = realEnv.now() + TIMEOUT_MS;
+export async function lockDirectory(directory: string, holder?: string): Promise<DirectoryLock> {
+  const deadline = realEnv.now() + (holder === undefined ? TIMEOUT_MS : 0);
   for (;;) {
     let other = await findOther(directory, null);
     if (other === null) {
-      const lock = await publishSocket(directory);
+      const lock = await publishSocket(directory, holder);
       other = await findOther(directory, lock.name).catch(async (error: unknown) => {
         await lock.release();
         throw error;
@@ -61,10 +62,46 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
-async function publishSocket(directory: string): Promise<DirectoryLock> {
+/** Reports the name of the current holder, and resolves when the lock may be free or the signal aborts. */
+export async function followHolder(
+  directory: string,
+  onHolder: (name: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const name = await findOther(directory, null);
+  if (name !== null && !signal.aborted)
+    await atAddress(directory, name, (address) => follow(address, onHolder, signal));
+}
+
+function follow(address: string, onHolder: (name: string) => void, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const socket = connect(address).setEncoding('utf8').unref();
+    const unlisten = onAbort(signal, () => socket.destroy());
+    // The name is one short write, so it arrives in one piece.
+    socket.once('data', onHolder).on('error', () => undefined);
+    socket.once('close', () => resolve(unlisten()));
+  });
+}
+
+/** Followers stay connected, so that they notice the end of the holder without polling. */
+function createLockServer(holder: string | undefined): { server: Server; close: () => Promise<unknown> } {
+  const followers = new Set<Socket>();
+  const server = createServer((socket) => {
+    socket.on('error', () => undefined).once('close', () => followers.delete(socket));
+    followers.add(socket.unref().resume());
+    if (holder !== undefined) socket.write(holder);
+  });
+  const close = (): Promise<unknown> => {
+    for (const socket of followers) socket.destroy();
+    return new Promise((resolve) => server.close(resolve));
+  };
+  return { server, close };
+}
+
+async function publishSocket(directory: string, holder: string | undefined): Promise<DirectoryLock> {
   const id = `${process.pid}-${randomId(realEnv, 8)}`;
   const name = `${PREFIX}${id}`;
-  const server = createServer((socket) => socket.on('error', () => undefined).destroy());
+  const { server, close } = createLockServer(holder);
   // Binding is synchronous. On a disk that hangs, this write blocks the I/O thread first, so the caller can time out.
   await remove(join(directory, `new-${id}`));
   await atAddress(directory, `new-${id}`, (address) => listen(server, address));
@@ -79,7 +116,7 @@ async function publishSocket(directory: string): Promise<DirectoryLock> {
     async release() {
       // The removal runs on the I/O thread, so a write that is in progress there ends before the lock is free.
       await remove(join(directory, name));
-      await new Promise((resolve) => server.close(resolve));
+      await close();
     },
   };
 }

@@ -16,6 +16,16 @@ export const STORAGE_ERRORS = {
     'state_unusable',
     'This user has no home directory. Set dataDir, QUORATE_DATA_DIR, --data-dir or XDG_STATE_HOME.',
   ],
+  cookie_not_private: ['state_unusable', '<path> is accessible to other users. Run chmod 600 on it.'],
+  cookie_of_other_user: [
+    'state_unusable',
+    '<path> belongs to another user. Run as that user, or choose another data directory.',
+  ],
+  cookie_behind_link: [
+    'state_unusable',
+    '<path> is a link that may lead to the cookie of another user. Remove the link, or choose another data directory.',
+  ],
+  cookie_empty: ['state_unusable', '<path> is empty. Stop the nodes that use it, and remove the file.'],
   file_missing: ['state_damaged', '<path> is missing. Mount or restore the directory.'],
   file_corrupt: ['state_damaged', '<path> is corrupt or truncated.'],
   hard_state_missing: [
@@ -29,6 +39,10 @@ export const STORAGE_ERRORS = {
   directory_copied: [
     'state_foreign',
     '<path> is a copy of the data directory of <peer>. Run <command>, and start this node again.',
+  ],
+  directory_of_cluster: [
+    'state_foreign',
+    '<path> belongs to a cluster of several voters, but the node was started in local mode. Set peers, or choose another dataDir.',
   ],
   stored_on_disk: [
     'state_foreign',

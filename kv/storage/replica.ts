@@ -1,6 +1,6 @@
 /**
  * A node's copy of the store: its hard state and its tables, with the order in which they are opened, saved and
- * closed. One replica at a time is open on a thread.
+ * closed. The buckets of a thread use the replica that was opened last.
  */
 import type { Env } from '../../runtime/index.ts';
 import type { Scheduler } from '../../runtime/internal.ts';
@@ -20,6 +20,8 @@ export interface ReplicaOptions {
   readonly dataDir: string | null;
   readonly storage: StorageKind;
   readonly env: Env;
+  /** Other nodes take turns with this one in opening the directory. */
+  readonly isLocal?: boolean | undefined;
 }
 
 /** What a thread remembers when the cluster service on it restarts. */
@@ -63,13 +65,13 @@ export class Replica {
 
   /** Locks the directory and loads the hard state. Rejects with a `StateError`. */
   static async open(at: Scheduler, options: ReplicaOptions): Promise<Replica> {
-    const { dataDir, env } = options;
+    const { name, dataDir, env, isLocal } = options;
     const slot = slots.get(at) ?? { open: null, closed: Promise.resolve(), hard: null };
     slots.set(at, slot);
     let directory: DataDirectory | null = null;
     try {
       await withTimeout(slot.closed, env);
-      if (dataDir !== null) directory = await DataDirectory.open(dataDir, env);
+      if (dataDir !== null) directory = await DataDirectory.open(dataDir, env, isLocal ? name : undefined);
       const found = directory === null ? slot.hard : await withTimeout(directory.load(), env);
       const hard = hardStateAtStart(found, options);
       if (directory !== null && hard !== found) await withTimeout(directory.save(hard), env);
@@ -84,7 +86,8 @@ export class Replica {
     this.#options = options;
     this.#slot = slot;
     this.#directory = directory;
-    this.saved = slot.hard = hard;
+    this.saved = hard;
+    if (directory === null) slot.hard = hard;
   }
 
   /** Rejects with `state_unusable`. */
@@ -94,8 +97,8 @@ export class Replica {
       const saving = this.#saving.then(() => directory.save(hard));
       this.#saving = saving.catch(() => undefined);
       await withTimeout(saving, this.#options.env).catch((error: unknown) => Promise.reject(this.#explain(error)));
-    }
-    this.saved = this.#slot.hard = hard;
+    } else this.#slot.hard = hard;
+    this.saved = hard;
   }
 
   /**
@@ -152,10 +155,12 @@ export class Replica {
   }
 }
 
-function hardStateAtStart(found: HardState | null, { name, dataDir, storage, env }: ReplicaOptions): HardState {
+function hardStateAtStart(found: HardState | null, options: ReplicaOptions): HardState {
+  const { name, dataDir, storage, env, isLocal } = options;
   if (found === null) return createHardState(randomId(env), name, storage);
   const directory = { path: dataDir ?? '', command: resetCommand(dataDir ?? '') };
   if (found.copyOf !== null) throw storageError('directory_copied', { ...directory, peer: found.copyOf });
+  if (isLocal && (found.config?.size ?? 1) > 1) throw storageError('directory_of_cluster', { path: directory.path });
   if (found.storage === 'disk' && storage === 'memory' && found.syncedEpoch > 0)
     throw storageError('stored_on_disk', directory);
   const hard = found.storage === 'memory' ? withoutTables(found) : found;

@@ -142,6 +142,7 @@ export class ProposerEngine implements LocalProposer {
 
   onView(view: BucketView): void {
     this.view = view;
+    this.core.awaitsQuorum = view.awaitsQuorum === true;
     const { config } = view;
     if (config === null) return;
     this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameMember(m, view.me));

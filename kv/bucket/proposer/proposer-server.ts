@@ -30,6 +30,8 @@ export interface Readiness {
   readonly waits: string | null;
   /** False until a cluster service has started on this node. */
   readonly hasCluster: boolean;
+  /** As in `BucketView`. */
+  readonly awaitsQuorum: boolean;
 }
 
 /** The metrics of one bucket on this node since its proposer started. */
@@ -82,6 +84,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
             isReady: this.#engine.hasQuorum() && this.#engine.view?.isSettled === true,
             waits: this.#engine.view?.waits ?? null,
             hasCluster: this.#engine.view !== null,
+            awaitsQuorum: this.#engine.core.awaitsQuorum,
           },
           null,
         );

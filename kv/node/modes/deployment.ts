@@ -15,6 +15,8 @@ export interface Deployment {
   readonly finder: Finder | null;
   /** These are logged before the node starts. */
   readonly warnings: readonly NodeLogEvent[];
+  /** Another program may take such a port before the node listens on it. The start is then planned again. */
+  readonly hasRandomPort?: boolean;
 }
 
 /** A name that no other node has had. It contains `port`, or else a port that is free at this moment. */

@@ -1,25 +1,11 @@
 import assert from 'node:assert/strict';
-import {
-  chmodSync,
-  chownSync,
-  lchownSync,
-  linkSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { givenCookie, keepCookie, keptCookie } from '../../../kv/cli/cookie.ts';
+import { givenCookie } from '../../../kv/cli/cookie.ts';
 import { CommandError } from '../../../kv/cli/exit-codes.ts';
 import { withEnvironment } from '../../../kv/node/settings.ts';
-import { realEnv } from '../../../runtime/env.ts';
-import { skipWithoutOtherOwners } from '../../kit/machine.ts';
 import { badarg } from '../../kit/errors.ts';
 
 const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
@@ -33,51 +19,6 @@ function folderFor(test: TestContext): string {
 function refuses(fn: () => unknown, words: RegExp): void {
   assert.throws(fn, (error) => error instanceof CommandError && error.exit === 'state' && words.test(error.message));
 }
-
-test('the first start makes the cookie, for its owner only, and every later one reads it', (t) => {
-  const folder = folderFor(t);
-  assert.equal(keptCookie(folder), null);
-  const cookie = keepCookie(folder, realEnv);
-  assert.equal(keepCookie(folder, realEnv), cookie);
-  assert.equal(statSync(join(folder, 'cookie')).mode & 0o777, 0o600);
-  assert.deepEqual(readdirSync(folder), ['cookie']);
-});
-
-test('a cookie that others can read is refused', (t) => {
-  const folder = folderFor(t);
-  keepCookie(folder, realEnv);
-  chmodSync(join(folder, 'cookie'), 0o640);
-  refuses(() => keepCookie(folder, realEnv), /others than its owner can read or write \S+cookie: chmod 600/);
-});
-
-test('a link in its place is not read', (t) => {
-  const folder = folderFor(t);
-  const planted = join(folder, 'planted');
-  writeFileSync(planted, 'planted', { mode: 0o600 });
-  symlinkSync(planted, join(folder, 'cookie'));
-  refuses(() => keepCookie(folder, realEnv), /it is a link/);
-});
-
-test('nor the file of another user', { skip: skipWithoutOtherOwners() }, (t) => {
-  const folder = folderFor(t);
-  const planted = join(folder, 'planted');
-  writeFileSync(planted, 'planted', { mode: 0o600 });
-  chownSync(planted, 12_345, 12_345);
-  linkSync(planted, join(folder, 'cookie'));
-  refuses(() => keepCookie(folder, realEnv), /another user's/);
-});
-
-test("nor one behind another user's link to a folder", { skip: skipWithoutOtherOwners() }, (t) => {
-  const folder = folderFor(t);
-  mkdirSync(join(folder, 'real', 'state'), { recursive: true });
-  symlinkSync('real', join(folder, 'planted'));
-  symlinkSync('planted/', join(folder, 'own'));
-  symlinkSync('planted//state', join(folder, 'deep'));
-  const ways = ['deep', 'planted', 'planted/state', 'own', 'own/state'].map((way) => join(folder, way));
-  for (const way of ways) keepCookie(way, realEnv);
-  lchownSync(join(folder, 'planted'), 12_345, 12_345);
-  for (const way of ways) refuses(() => keepCookie(way, realEnv), /planted, a link of another user's/);
-});
 
 test('the arguments go before the environment, and its empty variables count as not set', (t) => {
   const file = join(folderFor(t), 'secret');

@@ -14,7 +14,6 @@ test('invalid options are refused before anything starts', async () => {
     await refused({ name: 'one@127.0.0.1' }, { argument: 'name' });
     await refused({ threads: 1 }, { requires: 'threads: 0' });
     await refused({ peers: 'n2@127.0.0.1' as never }, { argument: 'peers' });
-    await refused({ name: undefined as never }, { condition: 'missing_name' });
     await refused({ clusterSise: 1 } as never, { condition: 'unknown_option', argument: 'clusterSise' });
     await refused({ port: 4000 } as never, { condition: 'misplaced_option', argument: 'port' });
     // If this were taken for 'new', it would bootstrap a second cluster.

@@ -142,6 +142,7 @@ const CONDITIONS: Samples<ConditionFields> = {
   bootstrap_waiting: [nodes, { nodes: [] }].map((absent) => ({ ...absent, needed: 2 })),
   cluster_not_found: [nodes, { nodes: [] }],
   no_quorum: [[], ['n4@db4']].map((joining) => ({ ...nodes, available: 1, needed: 2, joining })),
+  voter_unavailable: [{}],
   state_unavailable: [one],
   state_lost: (['disk', 'memory'] as const).map((storage) => ({ ...nodes, storage })),
   catching_up: [{ ...one, copiedKeys: 5000 }],
@@ -171,7 +172,9 @@ const NODE: Samples<NodeLogFields> = {
   node_started: [
     { node: 'n1@db1', memory: ['Paxtor', 'PaxosKV'], disk: [] },
     { node: 'n1@db1', memory: [], disk: ['PaxosKV'] },
+    { node: 'quorate-41001-9f3a@127.0.0.1', memory: [], disk: ['PaxosKV'], dataDir: '/srv/app/.quorate' },
   ],
+  local_in_container: [{}],
   quorum_reached: [quorum],
   quorum_lost: [{ ...quorum, hasQuorum: false, connected: 1, left: ['n2@db2'] }],
   cluster_changed: [{ ...quorum, joined: ['n4@db4'], promoted: ['n4@db4'], demoted: ['n3@db3'] }],
