@@ -67,6 +67,7 @@ export { decodeTerm, encodeTerm, hasTooManyPatterns, termToText, textToTerm } fr
 export { tcpTransport } from './transport/tcp.ts';
 export {
   BLOCKED_HERE,
+  EVERYWHERE,
   isLoopback,
   isOutOfHandles,
   type Address,

@@ -4,6 +4,7 @@
 import { hostname } from 'node:os';
 import { hasCode, LocalNode, QuorateError, type Atom, type ResolveNode, type TupleOf } from '../../runtime/index.ts';
 import {
+  addressInName,
   createEpmd,
   hostOf,
   isHeldUp,
@@ -15,9 +16,11 @@ import {
 } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
+import { peerName } from '../membership/peer-names.ts';
 import type { ClusterRequest } from '../membership/state.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
-import { readVariable, tlsOf } from '../node/settings.ts';
+import { readPeers } from '../node/modes/peers.ts';
+import { peersOf, readVariable, tlsOf } from '../node/settings.ts';
 import { CLUSTER } from '../server/cast.ts';
 import { list } from '../server/list-names.ts';
 import { randomId } from '../server/random-id.ts';
@@ -59,6 +62,8 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   let hint: string | undefined;
   let atPort = names;
   const resolve: ResolveNode = async (name) => {
+    const inName = addressInName(name);
+    if (inName !== null) return inName;
     // Members on other hosts probably use the same port. Members on the same host cannot.
     const isBeside = !atPort.includes(name) && atPort.some((one) => hostOf(one) === hostOf(name));
     if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
@@ -91,13 +96,31 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
 }
 
 /** A named directory never falls back to the default one, whose nodes may belong to another cluster. */
-async function namesToAsk({ name, dataDir }: AskedNode): Promise<string[]> {
-  const named = name ?? (dataDir === undefined ? readVariable('QUORATE_NAME', process.env) : null);
-  if (named !== null) return [named];
+async function namesToAsk(asked: AskedNode): Promise<string[]> {
+  const named = await namedNodes(asked);
+  if (named !== null) return named;
+  const { dataDir } = asked;
   const fromVariable = dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
   const names = await nodesIn(dataDirectory(fromVariable ?? dataDir));
   if (fromVariable === null || names.length > 0) return names;
   throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
+}
+
+/** The nodes that the arguments name, or else the environment. */
+async function namedNodes({ name, peers, port, dataDir }: AskedNode): Promise<string[] | null> {
+  const variable = (key: string): string | null =>
+    (name ?? peers ?? dataDir) === undefined ? readVariable(key, process.env) : null;
+  const named = name ?? variable('QUORATE_NAME');
+  if (named !== null) return [peerName(named) ?? named];
+  const text = variable('QUORATE_PEERS');
+  if (peers === undefined && text === null) return null;
+  const found = readPeers({ peers: peers ?? peersOf(text ?? ''), listen: { port: port ?? 0 } });
+  if (typeof found !== 'function') return [...found];
+  try {
+    return [...(await found())];
+  } catch (error) {
+    throw new CommandError('unreachable', `The lookup of peers failed: ${(error as Error).message}`, error);
+  }
 }
 
 /** The name appears in the list of lock holders, so it includes the host and the pid. */

@@ -1,4 +1,7 @@
 /** What values of options have to be: each check says what is wrong with one. */
+import { peerName } from '../membership/peer-names.ts';
+import { readPeers } from '../node/modes/peers.ts';
+import { peersOf } from '../node/settings.ts';
 
 const NODE_NAME = /^[\w.-]+@(?:[\w.-]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i;
 
@@ -29,6 +32,15 @@ export const filled = (value: string): string | undefined => (value === '' ? 'ne
 export const nodeName = (value: string): string | undefined =>
   NODE_NAME.test(value) ? undefined : 'must be a node name like n1@127.0.0.1';
 
-export const isLookUp = (value: string): value is `dns:${string}` => /^(?:dns|srv):./.test(value);
+export const nodeOrAddress = (value: string): string | undefined =>
+  peerName(value) === null ? 'must be a node name like n1@127.0.0.1, or HOST:PORT' : undefined;
+
+export function peerList(value: string): string | undefined {
+  try {
+    return void readPeers({ peers: peersOf(value) });
+  } catch {
+    return 'must be addresses or node names separated by commas, dns:NAME[:PORT] or srv:NAME';
+  }
+}
 
 export const nodeNames = (value: string): string | undefined => value.split(',').map(nodeName).find(Boolean);

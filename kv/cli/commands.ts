@@ -42,6 +42,8 @@ export interface AskedNode {
   readonly port: number | undefined;
   /** Undefined: any node of the data directory that answers. */
   readonly name: string | undefined;
+  /** Without `name`, the first of these that answers. */
+  readonly peers: readonly string[] | Discovery | undefined;
   readonly cookie: string | undefined;
   readonly cookieFile: string | undefined;
   readonly dataDir: string | undefined;

@@ -11,6 +11,7 @@ import * as supervisors from '../../supervisors/index.ts';
 import * as store from '../index.ts';
 import { checkClusterOptions } from '../membership/options.ts';
 import { isDiscovery } from '../node/discovery.ts';
+import { possibleNames } from '../node/modes/peers.ts';
 import { startQuorate } from '../node/quorate.ts';
 import type { Quorate } from '../node/quorate.ts';
 import { PaxosRoles } from '../roles/index.ts';
@@ -130,26 +131,36 @@ function initialMembersOf({ peers, clusterSize }: NodeCommand, { node }: Quorate
   return isDiscovery(peers) ? [] : checkClusterOptions(node.name, { peers, clusterSize }).initialMembers;
 }
 
-/** Starts the node of the given number, or of the lowest one that nobody has. */
+/** Starts the node under the first of its possible names that is free. */
 async function startFirstFree(
   command: NodeCommand,
   directory: string,
   cookie: string,
   events: SessionEvents,
 ): Promise<Quorate> {
-  if (command.number !== 'next')
-    return startNode(command, command.name ?? `n${command.number}@${HOST}`, directory, cookie, events);
-  const taken = await takenNames();
-  for (let number = 1; number <= NUMBER_MAX; number++) {
-    if (taken.has(`n${number}`)) continue;
+  const names = await namesFor(command);
+  for (const name of names) {
     try {
-      return await startNode(command, `n${number}@${HOST}`, directory, cookie, events);
+      return await startNode(command, name, directory, cookie, events);
     } catch (error) {
-      // Somebody else was quicker with this number.
-      if (exitOf(error) !== 'nameTaken') throw error;
+      const isTaken = exitOf(error) === 'nameTaken' || (command.port === 0 && hasCode(error, 'port_in_use'));
+      if (!isTaken || name === names.at(-1)) throw error;
     }
   }
   throw new CommandError('nameTaken', `all numbers up to ${NUMBER_MAX} are taken: stop a node`);
+}
+
+async function namesFor(command: NodeCommand): Promise<string[]> {
+  const { name, number, peers } = command;
+  if (name !== undefined || number !== 'next') return [name ?? `n${number}@${HOST}`];
+  if (peers !== undefined) return possibleNames({ peers, listen: listenOf(command) });
+  const taken = await takenNames();
+  const numbered = Array.from({ length: NUMBER_MAX }, (_, i) => `n${i + 1}`);
+  return numbered.filter((short) => !taken.has(short)).map((short) => `${short}@${HOST}`);
+}
+
+function listenOf({ listen: host, port }: NodeCommand): { host?: string; port?: number } {
+  return { ...(port === 0 ? {} : { port }), ...(host === undefined ? {} : { host }) };
 }
 
 function startNode(
@@ -167,7 +178,7 @@ function startNode(
     storage: command.storage,
     ...(command.peers === undefined ? {} : { peers: command.peers }),
     ...(command.hasEpmd ? {} : { epmd: false }),
-    listen: { port: command.port, ...(command.listen === undefined ? {} : { host: command.listen }) },
+    listen: listenOf(command),
     logger: events.onLog,
   });
 }

@@ -4,6 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
+import { peerName } from '../membership/peer-names.ts';
 import { peersOf } from '../node/settings.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import type {
@@ -16,7 +17,7 @@ import type {
   SchedulesCommand,
 } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { filled, isLookUp, nodeName, nodeNames, readServe, whole } from './checks.ts';
+import { filled, nodeName, nodeNames, nodeOrAddress, peerList, readServe, whole } from './checks.ts';
 
 export const COMMANDS = [
   'tour',
@@ -69,9 +70,9 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'name',
     value: 'NAME',
-    help: 'full node name (default: n<number>@127.0.0.1; to ask: any local one)',
+    help: 'node name or HOST:PORT (default: n<number>@127.0.0.1; to ask: any local one)',
     commands: ['node', ...ASK],
-    check: nodeName,
+    check: nodeOrAddress,
   },
   {
     name: 'cookie',
@@ -97,9 +98,9 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'peers',
     value: 'LIST',
-    help: 'the initial members, or dns:NAME, srv:NAME (default: n1 to n<cluster size>)',
-    commands: ['node'],
-    check: (value) => (isLookUp(value) ? undefined : nodeNames(value)),
+    help: 'HOST:PORT,..., dns:NAME or srv:NAME (default: n1 to n<cluster size>)',
+    commands: ['node', ...ASK],
+    check: peerList,
   },
   {
     name: 'listen',
@@ -249,6 +250,8 @@ function parseNumber(given: readonly string[]): number | 'next' {
     : refuse(`the number of a node ${problem}, or _, not ${JSON.stringify(number)}`);
 }
 
+const parsePeers = ({ peers }: Values): AskedNode['peers'] => (typeof peers === 'string' ? peersOf(peers) : undefined);
+
 const replChoice = (values: Values): boolean | undefined =>
   values['repl'] === true ? true : values['no-repl'] === true ? false : undefined;
 
@@ -306,7 +309,8 @@ function refuseMore(command: CommandName, rest: readonly string[]): void {
 
 const askedNode = (values: Values): AskedNode => ({
   port: values['port'] === undefined ? undefined : Number(values['port']),
-  name: text(values, 'name'),
+  name: peerName(values['name']) ?? undefined,
+  peers: parsePeers(values),
   cookie: text(values, 'cookie'),
   cookieFile: text(values, 'cookie-file'),
   dataDir: text(values, 'data-dir'),
@@ -355,9 +359,12 @@ function parseAsk(command: AskCommand['command'], rest: readonly string[], value
   const waitMs = Number(values['wait'] ?? 60_000);
   const [first = '', second = '', ...more] = rest;
   switch (command) {
-    case 'status':
-      refuseMore(command, rest);
-      return { command, ...asked };
+    case 'status': {
+      refuseMore(command, rest.slice(1));
+      const problem = rest.length === 0 ? undefined : nodeOrAddress(first);
+      if (problem !== undefined) refuse(`the node for status ${problem}, not ${JSON.stringify(first)}`);
+      return { command, ...asked, name: peerName(first) ?? asked.name };
+    }
     case 'resize': {
       const problem = whole(1, VOTERS_MAX)(first);
       if (problem !== undefined) return refuse(`the size for resize ${problem}, not ${JSON.stringify(first)}`);
@@ -381,17 +388,16 @@ function parseAsk(command: AskCommand['command'], rest: readonly string[], value
 
 function parseNode(rest: readonly string[], values: Values): NodeCommand {
   if (rest[0] === '_' && values['name'] !== undefined) refuse('_ looks for a free name: with --name give a number');
-  const peers = text(values, 'peers');
   return {
     command: 'node',
-    number: parseNumber(rest),
+    number: rest.length === 0 && values['peers'] !== undefined ? 'next' : parseNumber(rest),
     repl: replChoice(values),
     code: text(values, 'eval'),
-    name: text(values, 'name'),
+    name: peerName(values['name']) ?? undefined,
     cookie: text(values, 'cookie'),
     cookieFile: text(values, 'cookie-file'),
     clusterSize: Number(values['cluster-size'] ?? 3),
-    peers: peers === undefined ? undefined : peersOf(peers),
+    peers: parsePeers(values),
     listen: text(values, 'listen'),
     port: Number(values['port'] ?? 0),
     hasEpmd: values['no-epmd'] !== true,

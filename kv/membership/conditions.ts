@@ -5,7 +5,7 @@ import { quorumSize } from '../paxos/quorum.ts';
 import { DIAL_HINTS, type Condition } from './log-messages.ts';
 import type { NodeStatus } from './messages.ts';
 import { refusalOf } from './peers.ts';
-import { isProposal, type Blocked, type Proposal } from './planner.ts';
+import { bootstrapQuorum, isProposal, type Blocked, type Proposal } from './planner.ts';
 import { isGuest, namesOf, type Roster } from './roster.ts';
 import { rosterOf, type State } from './state.ts';
 
@@ -39,8 +39,10 @@ function planCondition(state: State, plan: Proposal | Blocked): Condition {
   const code = plan.blocked;
   if (settings.isLocal && (code === 'no_quorum' || code === 'cluster_not_found')) return { code: 'voter_unavailable' };
   switch (code) {
-    case 'bootstrap_waiting':
-      return { code, nodes, needed: quorumSize(Math.max(settings.clusterSize, settings.initialMembers.length)) };
+    case 'bootstrap_waiting': {
+      const needed = Math.max(quorumSize(settings.clusterSize), bootstrapQuorum(state.nodes[0], settings.looksUp));
+      return { code, nodes, needed };
+    }
     case 'no_quorum': {
       const roster = rosterOf(state) as Roster;
       const joining = namesOf(roster.nodes.filter((node) => roster.standingOf(node) === null && !isGuest(node)));

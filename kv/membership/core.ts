@@ -92,7 +92,7 @@ function apply(state: State, input: Input, context: Context): void {
       state.unreachable = input.reasons;
       return;
     case 'discovered':
-      return void Object.assign(state, { join: input.names, discoveryFailure: input.failure });
+      return onDiscovered(state, input.names, input.failure);
     case 'bucketUp':
       return addBucket(state, input.bucket, input.isEphemeral);
     case 'bucketDown':
@@ -110,6 +110,12 @@ function apply(state: State, input: Input, context: Context): void {
     default:
       return onTransferEvent(state, input, context);
   }
+}
+
+function onDiscovered(state: State, names: readonly NodeName[], failure: string | null): void {
+  // The votes of a bootstrap count only for the list under which they were requested.
+  if (state.hard.config === null && names.join() !== state.join.join()) state.round = null;
+  Object.assign(state, { join: names, discoveryFailure: failure });
 }
 
 function onMessage(state: State, from: NodeName, message: PeerMessage, context: Context): void {
@@ -163,6 +169,7 @@ function survey(state: State, context: Context): void {
     config,
     nodes: state.nodes,
     join: state.join.filter((name) => name !== own.name),
+    looksUp: state.settings.looksUp === true,
     discoveryMs: awaitsAnswers(state) ? DISCOVERY_MS : 0,
     leaseMs: state.settings.leaseMs,
     isLocal: state.settings.isLocal,
@@ -181,13 +188,14 @@ function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus
   const { settings, startedAt, trouble, isStopping, question } = state;
   const { name, id, storage, config, syncedEpoch, lostEpoch } = state.hard;
   const request = currentRequest(state);
+  const isFound = settings.looksUp === true && config === null && state.join.includes(name);
   return {
     name,
     id,
     startedAt,
-    initialMembers: settings.initialMembers,
+    initialMembers: isFound ? state.join : settings.initialMembers,
     clusterSize: settings.clusterSize,
-    mayBootstrap: settings.mayBootstrap,
+    mayBootstrap: settings.mayBootstrap && (isFound || settings.looksUp !== true),
     storage,
     cluster: config?.cluster ?? null,
     epoch: config?.epoch ?? 0,
@@ -224,14 +232,14 @@ function observeMembers(state: State, roster: Roster, nowMs: number): Partial<No
 }
 
 /** Whether a cluster, or a node that runs on the original of this directory, may not have answered yet. */
-function awaitsAnswers({ settings, join, peers, unreachable, hard }: State): boolean {
+function awaitsAnswers({ settings, peers, unreachable, hard }: State): boolean {
   // Any process can dial with a wrong cookie under a node's name, so that does not show where the node is.
   const isAbsent = (name: NodeName): boolean =>
     unreachable.has(name) && unreachable.get(name) !== 'dials_with_bad_cookie';
   const isUnknown = (name: NodeName): boolean =>
     name !== hard.name && peers.get(name)?.status == null && !isAbsent(name);
   if (hard.config !== null) return hard.config.members.some(({ id, name }) => id === hard.id && isUnknown(name));
-  return settings.listensFirst === true || join.some(isUnknown);
+  return settings.listensFirst === true;
 }
 
 /** When the next tick is needed: soon while this node waits for a timeout of its own, rarely while all is well. */

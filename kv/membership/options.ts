@@ -1,16 +1,17 @@
 /** The options of a node's part in a cluster, checked before anything starts. */
 import { resolve } from 'node:path';
 import type { QuorateError } from '../../runtime/index.ts';
-import { hostOf, invalidArgument, isLoopback, parseNodeName } from '../../runtime/internal.ts';
+import { addressInName, hostOf, invalidArgument, isLoopback } from '../../runtime/internal.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
+import { DEFAULT_PORT, peerNames } from './peer-names.ts';
 
 export interface ClusterOptions {
   /** The number of voters when the cluster is bootstrapped; default 3. A decision needs more than half of them. */
   readonly clusterSize?: number;
   /**
-   * The initial members: the nodes that may bootstrap the cluster. Use the same list on all nodes, and keep it when the
-   * cluster grows. A node that is not in the list only joins.
+   * The initial members, as `host:port` or node names: the nodes that may bootstrap the cluster. Use the same list on
+   * all nodes, and keep it when the cluster grows. A node that is not in the list only joins.
    *
    * For a node named `n2@host`, the default is `n1@host` up to `clusterSize`. With `clusterSize: 1`, the default is
    * this node, so each instance forms its own cluster.
@@ -41,12 +42,15 @@ export interface ClusterOptions {
 export interface CheckedClusterOptions {
   readonly clusterSize: number;
   readonly initialMembers: readonly NodeName[];
+  /** Further nodes to dial. */
   readonly join: readonly NodeName[];
   readonly dataDir: string | null | undefined;
   readonly mayBootstrap: boolean;
   readonly replaceAfterMs: number;
   /** A cluster may exist on nodes that this node does not know, so it waits for them to dial before it bootstraps. */
   readonly listensFirst?: boolean;
+  /** The initial members are the nodes that a lookup finds (PROTOCOL.md, 8.3). */
+  readonly looksUp?: boolean;
   readonly takesAnySize?: boolean;
   /** Local mode: the node that holds the lock on `dataDir` is the only member, and the others stand by. */
   readonly isLocal?: boolean;
@@ -64,7 +68,7 @@ export function assertDataDir(path: string | null | undefined): void {
   if (/^~(\/|$)/.test(path ?? '')) throw invalidOption('dataDir', 'a path without ~, which only a shell expands', path);
 }
 
-/** `looksUp`: the nodes to join are looked up, and told later. @throws `badarg` */
+/** `looksUp`: the peers are looked up while the node runs. @throws `badarg` */
 export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
   const { clusterSize = 3, dataDir, bootstrap, replaceAfterMs = 20_000 } = options;
   if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > VOTERS_MAX)
@@ -74,14 +78,13 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   if (typeof replaceAfterMs !== 'number' || !(replaceAfterMs >= 0))
     throw invalidOption('replaceAfterMs', 'a number of milliseconds', replaceAfterMs);
   assertDataDir(dataDir);
-  const peers = options.peers ?? defaultInitialMembers(nodeName, clusterSize);
-  if (!Array.isArray(peers) || !peers.every(isDialable))
-    throw invalidOption('peers', "an array of ASCII node names without ports, such as ['n1@127.0.0.1']", peers);
+  const { peers: given = looksUp ? [nodeName] : defaultInitialMembers(nodeName, clusterSize) } = options;
+  const peers = peerNames(given, addressInName(nodeName)?.port ?? DEFAULT_PORT);
   // The list may be too short for `clusterSize`, because the cluster may have grown since its bootstrap.
   if (peers.length === 0 || new Set(peers).size !== peers.length)
     throw invalidOption('peers', 'a list of one or more different nodes', peers);
   if (dataDir === null && bootstrap === undefined) {
-    const isOnlyMember = clusterSize === 1 && peers.join() === nodeName;
+    const isOnlyMember = !looksUp && clusterSize === 1 && peers.join() === nodeName;
     const expected = isOnlyMember ? "'new'" : "'new' at the node's first start and 'join' at later starts";
     throw invalidOption('bootstrap', `${expected} when dataDir is null`, bootstrap);
   }
@@ -95,18 +98,14 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
     replaceAfterMs,
     // Not on loopback: tests bootstrap many clusters there, and a local data directory outlives its process.
     listensFirst: looksUp || (bootstrap !== 'new' && !isLoopback(hostOf(nodeName))),
-    takesAnySize: !peers.includes(nodeName) && options.clusterSize === undefined,
+    looksUp,
+    takesAnySize: (looksUp || !peers.includes(nodeName)) && options.clusterSize === undefined,
   };
 }
 
 /** Also in `startQuorate`, which needs one to begin with. */
 export function isNodeName(name: unknown): name is NodeName {
   return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
-}
-
-/** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more, and no brackets. */
-export function isDialable(name: unknown): boolean {
-  return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
 }
 
 function defaultInitialMembers(nodeName: NodeName, clusterSize: number): readonly NodeName[] {

@@ -1,7 +1,7 @@
 /** Finds the other nodes, decides which of them belong to this cluster, and keeps them informed (PROTOCOL.md, 8.4). */
 import type { Member, NodeName } from '../paxos/messages.ts';
 import type { NodeStatus, StatusMessage } from './messages.ts';
-import { namesOf } from './roster.ts';
+import { haveSameInitialMembers, namesOf } from './roster.ts';
 import { learn, type Context, type Peer, type State } from './state.ts';
 
 const DIAL_MS = 125;
@@ -88,13 +88,13 @@ export function refusalOf(state: State, peer: NodeStatus): Refusal | null {
 function agreeOnBootstrap({ hard, settings }: State, peer: NodeStatus): boolean {
   // Only the holder of the directory lock bootstraps.
   if (settings.isLocal) return true;
+  const hasSameSettings = peer.clusterSize === settings.clusterSize && peer.storage === hard.storage;
+  // The answers of a lookup differ while nodes start. The bootstrap waits until they are equal.
+  if (settings.looksUp === true) return hasSameSettings;
   const own = settings.initialMembers;
   const common = own.filter((name) => peer.initialMembers.includes(name)).length;
   const [isInitial, isPeerInitial] = [own.includes(hard.name), peer.initialMembers.includes(peer.name)];
-  if (isInitial && isPeerInitial) {
-    const hasSameList = common === own.length && common === peer.initialMembers.length;
-    return hasSameList && peer.clusterSize === settings.clusterSize && peer.storage === hard.storage;
-  }
+  if (isInitial && isPeerInitial) return hasSameSettings && haveSameInitialMembers(settings, peer);
   if (isInitial) return common > 0 && !own.includes(peer.name);
   return !isPeerInitial || (common > 0 && !peer.initialMembers.includes(hard.name));
 }

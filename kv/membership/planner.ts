@@ -9,7 +9,7 @@ import { hasMember, isReset, selectSources, transferQuorum } from '../paxos/tran
 import type { ClusterConfig } from '../storage/hard-state.ts';
 import { nextConfig, type Step } from './config.ts';
 import type { NodeStatus } from './messages.ts';
-import { byName, isGuest, memberOf, namesOf, Roster } from './roster.ts';
+import { byName, haveSameInitialMembers, isGuest, memberOf, namesOf, Roster } from './roster.ts';
 
 /** Nodes that are started together should all be initial members. */
 const BOOTSTRAP_DELAY_MS = 60;
@@ -24,6 +24,8 @@ export interface Facts {
   readonly nodes: readonly [NodeStatus, ...NodeStatus[]];
   /** The nodes that this node was told to join. */
   readonly join: readonly NodeName[];
+  /** Whether the initial members come from a lookup. */
+  readonly looksUp: boolean;
   /** How long this node should wait for nodes that it has not heard from yet. */
   readonly discoveryMs: number;
   /** How long a lock holder may continue after its last lease renewal. */
@@ -99,8 +101,19 @@ export function planNext(facts: Facts): Plan {
 
 /** The nodes that vote on the first configuration. */
 export function bootstrapElectorate({ nodes }: Pick<Facts, 'nodes'>): NodeStatus[] {
-  const [{ initialMembers }] = nodes;
-  return nodes.filter((node) => initialMembers.includes(node.name) && node.mayBootstrap && isBlank(node));
+  const [me] = nodes;
+  return nodes.filter(
+    (node) =>
+      me.initialMembers.includes(node.name) && node.mayBootstrap && isBlank(node) && haveSameInitialMembers(me, node),
+  );
+}
+
+/**
+ * How many of them must vote. A majority is not enough for a lookup, because its answer changes: `a` and `b` could
+ * decide while it is `[a, b, c]`, and `c`, `d` and `e` could decide otherwise once it has all five.
+ */
+export function bootstrapQuorum({ initialMembers, clusterSize }: NodeStatus, looksUp = false): number {
+  return looksUp ? Math.max(initialMembers.length, clusterSize) : quorumSize(initialMembers.length);
 }
 
 const isBlank = ({ cluster, trouble }: NodeStatus): boolean => cluster === null && trouble === null;
@@ -114,7 +127,7 @@ function planBootstrap(facts: Facts): Plan {
   // A single initial member chooses the other members itself.
   const willing = facts.nodes.filter((node) => isBlank(node) && !isGuest(node) && node.storage === me.storage);
   const members = (others.length === 0 ? willing : electorate.toSorted(byName)).slice(0, me.clusterSize);
-  if (electorate.length < quorumSize(me.initialMembers.length) || members.length < quorumSize(me.clusterSize))
+  if (electorate.length < bootstrapQuorum(me, facts.looksUp) || members.length < quorumSize(me.clusterSize))
     return { blocked: 'bootstrap_waiting', nodes: others.filter((name) => !namesOf(electorate).includes(name)) };
   const delayMs = Math.max(facts.discoveryMs, me.clusterSize === 1 ? 0 : BOOTSTRAP_DELAY_MS);
   const step = { kind: 'bootstrap', members: members.map(memberOf) } as const;

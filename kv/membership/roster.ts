@@ -96,6 +96,10 @@ export function isGuest({ initialMembers }: Pick<NodeStatus, 'initialMembers'>):
   return initialMembers.length === 0;
 }
 
+export function haveSameInitialMembers(a: Pick<NodeStatus, 'initialMembers'>, b: typeof a): boolean {
+  return a.initialMembers.toSorted().join() === b.initialMembers.toSorted().join();
+}
+
 export function memberOf({ name, id }: Member): Member {
   return { name, id };
 }

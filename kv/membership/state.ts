@@ -15,6 +15,7 @@ export interface Settings extends Pick<
   'clusterSize' | 'initialMembers' | 'join' | 'mayBootstrap'
 > {
   readonly listensFirst?: boolean | undefined;
+  readonly looksUp?: boolean | undefined;
   readonly takesAnySize?: boolean | undefined;
   readonly isLocal?: boolean | undefined;
   readonly replaceAfterMs: number;
@@ -98,6 +99,7 @@ export interface State {
   hasPartialCopy: boolean;
   isStopping: boolean;
   question: number;
+  /** The nodes to dial besides the members: the last answer of the lookup, if there is one. */
   join: readonly NodeName[];
   discoveryFailure: string | null;
   /** Why dials have failed, as codes of the runtime such as `bad_cookie`. */

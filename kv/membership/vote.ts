@@ -8,7 +8,7 @@ import { quorumSize } from '../paxos/quorum.ts';
 import type { ClusterConfig, Vote } from '../storage/hard-state.ts';
 import { firstConfig, nextConfig, withFirstRound, withStorageOf } from './config.ts';
 import type { NodeStatus, VoteReply, VoteRequest } from './messages.ts';
-import { bootstrapElectorate, type Proposal } from './planner.ts';
+import { bootstrapElectorate, bootstrapQuorum, type Proposal } from './planner.ts';
 import { backOff, learn, ownProposal, rosterOf, type Context, type Round, type State } from './state.ts';
 
 /** The timeout doubles with each failure, because every vote waits for a disk. */
@@ -133,8 +133,8 @@ function isInElectorate(state: State, name: NodeName): boolean {
   return electorateOf(state).some((node) => node.name === name);
 }
 
-function quorumOf({ hard, settings }: State): number {
-  return quorumSize(hard.config?.size ?? settings.initialMembers.length);
+function quorumOf({ hard: { config }, nodes, settings }: State): number {
+  return config === null ? bootstrapQuorum(nodes[0], settings.looksUp) : quorumSize(config.size);
 }
 
 function epochOf({ hard }: State): number {

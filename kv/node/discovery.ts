@@ -1,12 +1,9 @@
-/**
- * Nodes that are not known by name when a program is written: asked for again and again, so that those which appear
- * later are found too.
- */
-import { lookup, resolveSrv } from 'node:dns/promises';
-import { isIPv6 } from 'node:net';
+/** Looks up the peers of a node repeatedly, so that nodes which start later or change their address are found too. */
+import { lookup, resolve4, resolve6, resolveSrv } from 'node:dns/promises';
+import { isIP, isIPv4, isIPv6 } from 'node:net';
 import type { Env, Self } from '../../runtime/index.ts';
-import { describeValue, invalidArgument, stringOf } from '../../runtime/internal.ts';
-import { isDialable } from '../membership/options.ts';
+import { addressInName, hostOf, invalidArgument, nameOfAddress, stringOf } from '../../runtime/internal.ts';
+import { peerNames } from '../membership/peer-names.ts';
 import { RETRY_MS } from '../operations/run-request.ts';
 import { pause, within } from '../server/waiting.ts';
 import { castTo, CLUSTER } from '../server/cast.ts';
@@ -14,52 +11,75 @@ import { markInternal, runApart } from '../server/processes.ts';
 import type { Log } from './log-messages.ts';
 
 /**
- * `dns:HOST`: a node at each address that the name has, of IPv6 if this node's name has one. `srv:NAME`: one at each
- * host of the service record. Both are called as this node is before the `@`. Or a function that gives names.
+ * `dns:NAME[:PORT]` finds a node at each address of the name, and `srv:NAME` at each target of the SRV record. A
+ * function returns `host:port` addresses or node names. The answer includes this node, and is requested every 2 s.
  */
 export type Discovery = `dns:${string}` | `srv:${string}` | (() => readonly string[] | Promise<readonly string[]>);
 
 export interface Resolvers {
-  addressesOf(host: string, family: 4 | 6): Promise<readonly string[]>;
-  targetsOf(service: string): Promise<readonly string[]>;
+  addressesOf(host: string): Promise<readonly string[]>;
+  targetsOf(service: string): Promise<readonly { readonly name: string; readonly port: number }[]>;
+  /** Empty if there are none. It ignores /etc/hosts, which may map the name of this machine to a loopback address. */
+  addressesOfTarget(target: string): Promise<readonly string[]>;
 }
 
 export type Finder = () => Promise<readonly string[]>;
 
-const AGAIN_MS = 5000;
+const LOOKUP = /^(?:dns:([\w.-]+)(?::([1-9]\d{0,4}))?|srv:([\w.-]+))$/;
+/** Shorter than the wait before a bootstrap, so that an existing cluster finds new nodes in time. */
+const AGAIN_MS = 2000;
 /** Longer than a resolver takes to go through servers that are down. */
 const ANSWER_MS = 60_000;
 
 const systemResolvers: Resolvers = {
-  addressesOf: async (host, family) => (await lookup(host, { all: true, family })).map(({ address }) => address),
-  targetsOf: async (service) => (await resolveSrv(service)).map(({ name }) => name),
+  addressesOf: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
+  targetsOf: (service) => resolveSrv(service),
+  addressesOfTarget: async (target) =>
+    (await Promise.all([resolve4(target).catch(() => []), resolve6(target).catch(() => [])])).flat(),
 };
 
 export function isDiscovery(peers: readonly string[] | Discovery | undefined): peers is Discovery {
   return typeof peers === 'string' || typeof peers === 'function';
 }
 
-/** What gives the names of the nodes that there are now. @throws `badarg` */
-export function finderOf(nodeName: string, given: Discovery, resolvers: Resolvers = systemResolvers): Finder {
-  if (typeof given === 'function') return async () => given();
-  const [, kind, name = ''] = /^(dns|srv):([^,]+)$/.exec(String(given)) ?? [];
-  if (kind === undefined)
-    throw invalidArgument(
-      'startQuorate',
-      'peers',
-      "an array of node names, 'dns:HOST', 'srv:NAME' or a function",
-      given,
-    );
-  const [base = '', own = ''] = nodeName.split('@');
-  // with both kinds each node would be there twice
-  const family = isIPv6(own) ? 6 : 4;
-  const hostsOf = (): Promise<readonly string[]> =>
-    kind === 'dns' ? resolvers.addressesOf(name, family) : resolvers.targetsOf(name);
-  return async () => (await hostsOf()).map((host) => `${base}@${host}`);
+/** The port in `dns:NAME:PORT`. */
+export function portOfLookup(peers: readonly string[] | Discovery | undefined): number | undefined {
+  const port = typeof peers === 'string' ? LOOKUP.exec(peers)?.[2] : undefined;
+  return port === undefined ? undefined : Number(port);
 }
 
-function isList(found: unknown): found is Iterable<string> {
-  return typeof found === 'object' && found !== null && Symbol.iterator in found;
+/** With both address families, each node would be found twice. */
+export function preferIPv4(addresses: readonly string[]): readonly string[] {
+  return addresses.some((address) => isIPv4(address)) ? addresses.filter((address) => isIPv4(address)) : addresses;
+}
+
+/**
+ * The nodes in DNS are named in the same way as this node: by address or by host name, and by port or with the same
+ * text before the `@`. `own.name` is undefined while the node works out its name. @throws `badarg`
+ */
+export function finderOf(
+  given: Discovery,
+  own: { readonly name: string | undefined; readonly port: number },
+  resolvers: Resolvers = systemResolvers,
+): Finder {
+  if (typeof given === 'function') return async () => peerNames(await given(), own.port);
+  const [, dnsName, port = own.port, service] = LOOKUP.exec(given) ?? [];
+  const { name = nameOfAddress({ host: '0.0.0.0', port: own.port }) } = own;
+  const nameAt = (host: string, at: number): string =>
+    addressInName(name) === null ? name.replace(/@.*/, `@${host}`) : nameOfAddress({ host, port: at });
+  const ofOwnFamily = (addresses: readonly string[]): readonly string[] =>
+    isIPv6(hostOf(name)) ? addresses.filter((address) => isIPv6(address)) : preferIPv4(addresses);
+  const hostsOf = async (target: string): Promise<readonly string[]> =>
+    isIP(hostOf(name)) === 0 ? [target] : ofOwnFamily(await resolvers.addressesOfTarget(target));
+  if (dnsName !== undefined && Number(port) <= 65_535)
+    return async () => ofOwnFamily(await resolvers.addressesOf(dnsName)).map((host) => nameAt(host, Number(port)));
+  if (service === undefined)
+    throw invalidArgument('startQuorate', 'peers', "an array, 'dns:NAME[:PORT]', 'srv:NAME' or a function", given);
+  return async () => {
+    const targets = await resolvers.targetsOf(service);
+    const names = targets.map(async (target) => (await hostsOf(target.name)).map((host) => nameAt(host, target.port)));
+    return (await Promise.all(names)).flat();
+  };
 }
 
 /** Tells the cluster's process of this node whom to look for. Only the first of consecutive failures is logged. */
@@ -82,11 +102,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
     markInternal(own);
     while (!own.signal.aborted) {
       try {
-        const found = await answerOf(find, env, own.signal);
-        const all = isList(found) ? [...found] : null;
-        if (all !== null) names = all.filter(isDialable).sort();
-        if (names.length !== all?.length)
-          throw new Error(`peers gave ${describeValue(found, 200)}, not only names like 'n1@10.0.0.1', without ports`);
+        names = [...new Set(await answerOf(find, env, own.signal))].sort();
         failure = null;
       } catch (error) {
         if (own.signal.aborted) return;
@@ -104,9 +120,8 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
   }
 }
 
-async function answerOf(find: Finder, env: Env, signal: AbortSignal): Promise<unknown> {
-  const answer = find().then((found: unknown) => ({ found }));
-  const given = await within(answer, env, ANSWER_MS, signal);
-  if (given === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
-  return given.found;
+async function answerOf(find: Finder, env: Env, signal: AbortSignal): Promise<readonly string[]> {
+  const names = await within(find(), env, ANSWER_MS, signal);
+  if (names === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
+  return names;
 }

@@ -10,9 +10,13 @@ import { StoreError, type OutcomeOfFailure, type StoreErrorCode } from '../error
 
 export const NODE_ERRORS = {
   // Options and environment variables
-  missing_name: [
+  own_name_unknown: [
     'badarg',
-    'startQuorate: the node has no name. Pass a name such as n1@127.0.0.1, or set QUORATE_NAME.',
+    'startQuorate: the node cannot work out its name, because <why>. Set name or QUORATE_NAME to the address at which the other nodes reach it, such as 10.0.0.1:4370.',
+  ],
+  missing_cookie: [
+    'badarg',
+    'startQuorate: peers needs a cookie, the secret that all nodes share. Pass cookie, or set QUORATE_COOKIE or QUORATE_COOKIE_FILE.',
   ],
   several_modes: [
     'badarg',

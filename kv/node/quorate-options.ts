@@ -13,6 +13,7 @@ import {
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
+import { peerName } from '../membership/peer-names.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import type { BucketSpec } from './cluster-tree.ts';
@@ -40,7 +41,11 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptio
   readonly redis?: readonly string[];
   /** Keeps applications apart that share a Postgres database or Redis servers. Default: `'default'`. */
   readonly namespace?: string;
-  /** Selects Paxos mode: the initial members, the same on all nodes, or a lookup that finds the nodes. */
+  /**
+   * Selects Paxos mode, which also needs `cookie`. It is either the list of initial members, the same on all nodes, or a
+   * lookup that finds all nodes. An entry is `host:port` or a node name. The default port is `listen.port`, or 4370.
+   * Without `name`, the node finds its own entry. A node that is not in the list only joins.
+   */
   readonly peers?: readonly string[] | Discovery;
   /** Buckets to start besides the default one, as names or with options. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
@@ -92,8 +97,8 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
 export function assertQuorateOptions(options: QuorateOptions): void {
   assertKnown(options, NAMES, 'startQuorate');
   const { name } = options;
-  if (name !== undefined && !isNodeName(name))
-    throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1', name);
+  if (name !== undefined && !isNodeName(name) && (options.peers === undefined || peerName(name) === null))
+    throw invalidArgument('startQuorate', 'name', 'a node name such as n1@127.0.0.1, or host:port with peers', name);
   const { buckets, health, storage = 'disk' } = options;
   if (!['memory', 'disk'].includes(storage))
     throw (typeof storage === 'string' ? invalidArgument : invalidType)(

@@ -134,15 +134,17 @@ export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate>
 async function deploy(options: QuorateOptions): Promise<RunningQuorate> {
   const { buckets = [], locks = true } = options;
   const own = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
+  let deployment = await planDeployment(options, process.env);
   for (let attempt = 1; ; attempt++) {
-    const deployment = await planDeployment(options, process.env);
     try {
       return await startNode(options, deployment, own);
     } catch (error) {
-      const isProbePort =
-        hasCode(error, 'port_in_use') && (error as QuorateError).details['port'] === options.health?.port;
-      if (!hasCode(error, 'port_in_use') || isProbePort || !deployment.hasRandomPort || attempt === PORT_ATTEMPTS)
-        throw error;
+      const isTaken = hasCode(error, 'port_in_use')
+        ? (error as QuorateError).details['port'] !== options.health?.port
+        : hasCode(error, 'name_taken');
+      const mayRetry = deployment.ifTaken !== undefined || (deployment.hasRandomPort && attempt < PORT_ATTEMPTS);
+      if (!isTaken || !mayRetry) throw error;
+      deployment = deployment.ifTaken ?? (await planDeployment(options, process.env));
     }
   }
 }

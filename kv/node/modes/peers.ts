@@ -1,17 +1,49 @@
 /** Paxos mode: three or five of the instances are the voters. */
+import { hostname } from 'node:os';
+import { addressInName, hostOf, isLoopback } from '../../../runtime/internal.ts';
 import { checkClusterOptions } from '../../membership/options.ts';
+import { DEFAULT_PORT, peerName, peerNames } from '../../membership/peer-names.ts';
+import { defaultDataDir } from '../../storage/default-directory.ts';
 import { readLeaseMs } from '../coordination.ts';
-import { finderOf, isDiscovery } from '../discovery.ts';
+import { finderOf, isDiscovery, portOfLookup, type Finder } from '../discovery.ts';
 import { nodeError } from '../error-messages.ts';
 import { nodeStorage, type QuorateOptions } from '../quorate-options.ts';
 import type { Deployment } from './deployment.ts';
+import { ownNames } from './own-name.ts';
+
+type Naming = { readonly [Name in 'name' | 'peers' | 'listen']?: QuorateOptions[Name] | undefined };
 
 export async function planPeers(options: QuorateOptions): Promise<Deployment> {
-  const { name, peers } = options;
-  if (name === undefined) throw nodeError('missing_name', {});
-  const storage = nodeStorage(options);
-  const looksUp = isDiscovery(peers);
-  const checked = checkClusterOptions(name, { ...options, peers: looksUp ? undefined : peers }, looksUp);
-  const store = { options: checked, storage, leaseMs: readLeaseMs('startQuorate', options.leaseMs) };
-  return { node: { name }, store, finder: looksUp ? finderOf(name, peers) : null, warnings: [] };
+  if (options.peers !== undefined && options.cookie === undefined) throw nodeError('missing_cookie', {});
+  const plan = ([name = '', ...others]: readonly string[]): Deployment => ({
+    ...planNode(name, options),
+    ...(others.length === 0 ? {} : { ifTaken: plan(others) }),
+  });
+  return plan(await possibleNames(options));
+}
+
+/** The node takes the first of these names that is free. Rejects with `badarg`. */
+export async function possibleNames({ name, peers, listen = {} }: Naming): Promise<string[]> {
+  if (name !== undefined) return [peerName(name) ?? name];
+  return ownNames({ peers: readPeers({ peers, listen }), listen, port: listen.port || portOfLookup(peers) });
+}
+
+/** The node names in a list, or the function that looks them up. An entry without a port has that of this node. */
+export function readPeers({ name, peers, listen }: Naming): readonly string[] | Finder {
+  const port = addressInName(name ?? '')?.port ?? (listen?.port || DEFAULT_PORT);
+  return isDiscovery(peers) ? finderOf(peers, { name, port }) : peerNames(peers, port);
+}
+
+function planNode(name: string, options: QuorateOptions): Deployment {
+  const peers = options.peers === undefined ? undefined : readPeers({ ...options, name });
+  const [list, finder] = typeof peers === 'function' ? [undefined, peers] : [peers, null];
+  // A name that comes from the machine's address changes with that address, and the default directory must not.
+  const mayChange = options.name === undefined && !list?.includes(name) && !isLoopback(hostOf(name));
+  const { dataDir = mayChange ? defaultDataDir(name.replace(/@.*/, `@${hostname()}`)) : undefined } = options;
+  const store = {
+    storage: nodeStorage(options),
+    options: checkClusterOptions(name, { ...options, peers: list, dataDir }, finder !== null),
+    leaseMs: readLeaseMs('startQuorate', options.leaseMs),
+  };
+  return { node: { name }, store, finder, warnings: [] };
 }

@@ -40,7 +40,14 @@ test('help and version win over whatever else is there', () => {
 });
 
 test('lock takes a name, its options, and a command with options of its own', () => {
-  const asked = { port: undefined, name: undefined, cookie: undefined, cookieFile: undefined, dataDir: undefined };
+  const asked = {
+    port: undefined,
+    name: undefined,
+    peers: undefined,
+    cookie: undefined,
+    cookieFile: undefined,
+    dataDir: undefined,
+  };
   const command = { command: 'lock', ...asked, key: 'job', isShared: false, ifAvailable: false };
   assert.deepEqual(parseCommand(['lock', 'job', '--', 'ls', '--help', '--', '-l']), {
     ...command,
@@ -75,7 +82,8 @@ const wrong: readonly (readonly [args: string, words: RegExp])[] = [
   ['node 1 --cluster-size three', /--cluster-size must be a whole number from 1 to 30, not "three"/],
   ['node 1 --port 70000', /--port must be/],
   ['node 1 --name n1', /--name must be a node name like/],
-  ['node 1 --peers a@b,,c@d', /--peers must be a node name/],
+  ['node 1 --peers a@b,c:d', /--peers must be addresses/],
+  ['status db1', /HOST:PORT/],
   ['node 1 --repl --no-repl', /exclude each other/],
   ['node 1 --repl --eval 1', /exclude each other/],
   ['node 1 --cookie=', /--cookie needs a text/],

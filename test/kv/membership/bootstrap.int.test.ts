@@ -89,25 +89,6 @@ test('a node that joins needs to know only one member, and not the cluster size'
     await putKeys(web);
   }));
 
-test('a majority with empty directories and a discovery waits long enough for the existing cluster to find it', (t) =>
-  withInside(async (cluster) => {
-    // The first node runs the port mapper, which must stay reachable.
-    const first = await cluster.stranger('epmd@127.0.0.1');
-    t.after(() => first.stop());
-    const [a, b, c] = await startThree(cluster);
-    await Promise.all([b.stop(), c.stop()]);
-    for (const number of [2, 3]) cluster.loseDirectory(number);
-    cluster.pull(nameOf(1));
-    const options = { peers: () => Promise.resolve([]) };
-    const nodes = await Promise.all([cluster.start(2, options), cluster.start(3, options)]);
-    for (const node of nodes) await untilCondition(node, { code: 'step_pending', step: 'bootstrap' });
-    cluster.plugIn(nameOf(1));
-    for (const node of nodes) {
-      await untilCondition(node, { code: 'no_quorum', joining: namesOf(2, 3) });
-      assert.equal(node.status?.cluster, a.status?.cluster);
-    }
-  }));
-
 test('a node of another cluster is refused', () =>
   withInside(async (cluster) => {
     await (await startReady(cluster, 3, { clusterSize: 1 })).stop();

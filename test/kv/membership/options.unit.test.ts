@@ -20,7 +20,7 @@ test('invalid options are refused before anything starts', async () => {
     await refused({ bootstrap: 'Join' as never }, { argument: 'bootstrap' });
     await refused({ peers: ['n1@127.0.0.1:7000'] }, { argument: 'peers' });
     await refused({ peers: ['"n1@127.0.0.1"'] }, { argument: 'peers' });
-    await refused({ peers: ['n1'] }, { argument: 'peers' });
+    await refused({ name: '127.0.0.1:7000' }, { argument: 'name' });
     await refused({ buckets: 'sessions' as never }, { argument: 'buckets' });
     await refused({ health: 9000 as never }, { argument: 'health' });
     await refused({ health: { prot: 1 } as never }, { condition: 'unknown_option', argument: 'prot' });

@@ -63,7 +63,7 @@ function statusOf(config: ClusterConfig | null, number: number, changes: Changes
 /** The plan of each of the nodes. */
 function plansOf(config: ClusterConfig | null, nodes: Nodes, facts: Partial<Facts> = {}): Plan[] {
   const all = Object.entries(nodes).map(([number, changes]) => statusOf(config, Number(number), changes));
-  const common = { config, join: [], discoveryMs: 0, leaseMs: 1000, destroy: null, ...facts };
+  const common = { config, join: [], looksUp: false, discoveryMs: 0, leaseMs: 1000, destroy: null, ...facts };
   return all.map((me) => planNext({ ...common, nodes: [me, ...all.filter((other) => other !== me)] }));
 }
 

@@ -1,26 +1,33 @@
 /** Nodes that are found by a name of the network, or by a function. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkClusterOptions } from '../../../kv/membership/options.ts';
-import { finderOf, isDiscovery, type Resolvers } from '../../../kv/node/discovery.ts';
+import { finderOf, type Discovery, type Resolvers } from '../../../kv/node/discovery.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { until } from '../../kit/wait.ts';
 import { badarg } from '../../kit/errors.ts';
 
 const resolvers: Resolvers = {
-  addressesOf: async (host, family) => [`${host} ${family}a`, `${host} ${family}b`],
-  targetsOf: async (service) => [`a.${service}`],
+  addressesOf: async (host) => (host === 'six' ? ['fd00::1'] : ['10.0.0.1', 'fd00::1']),
+  targetsOf: async (service) => [{ name: `a.${service}`, port: 7001 }],
+  addressesOfTarget: async () => ['10.0.0.9'],
 };
 
-test('a node is called as this one is, at each address of a host or host of a service', async () => {
-  assert.deepEqual(await finderOf('app@10.0.0.1', 'dns:peers', resolvers)(), ['app@peers 4a', 'app@peers 4b']);
-  assert.deepEqual(await finderOf('app@fd00::1', 'dns:peers', resolvers)(), ['app@peers 6a', 'app@peers 6b']);
-  assert.deepEqual(await finderOf('app@10.0.0.1', 'srv:peers.svc', resolvers)(), ['app@a.peers.svc']);
-  assert.deepEqual(await finderOf('app@10.0.0.1', () => ['x@y'])(), ['x@y']);
-  for (const wrong of ['peers', 'dns:peers,n1@127.0.0.1'])
-    assert.throws(() => finderOf('app@10.0.0.1', wrong as never), badarg({ argument: 'peers' }));
-  assert.throws(() => checkClusterOptions('n1@h', { peers: ['dns:peers'] }), badarg({ argument: 'peers' }));
-  assert.equal(isDiscovery(['a@b']), false);
+const find = (peers: Discovery, name?: string): Promise<readonly string[]> =>
+  finderOf(peers, { name, port: 4370 }, resolvers)();
+
+test('a lookup finds nodes by address and port, in one address family', async () => {
+  assert.deepEqual(await find('dns:peers'), ['quorate-4370@10.0.0.1']);
+  assert.deepEqual(await find('dns:six:7000'), ['quorate-7000@fd00::1']);
+  assert.deepEqual(await find('srv:peers.svc'), ['quorate-7001@10.0.0.9']);
+  assert.deepEqual(await find(() => ['x@y', 'db1:7000', 'db2']), ['x@y', 'quorate-7000@db1', 'quorate-4370@db2']);
+  for (const wrong of ['peers', 'dns:', 'dns:peers:70000', 'srv:peers:7000', 'dns:peers,n1@127.0.0.1'])
+    assert.throws(() => find(wrong as never), badarg({ argument: 'peers' }));
+});
+
+test('a node with an explicit name finds nodes that are named in the same way', async () => {
+  assert.deepEqual(await find('dns:peers', 'app@10.0.0.2'), ['app@10.0.0.1']);
+  assert.deepEqual(await find('dns:peers', 'app@fd00::2'), ['app@fd00::1']);
+  assert.deepEqual(await find('srv:peers.svc', 'app@b.peers.svc'), ['app@a.peers.svc']);
 });
 
 test('a node that is found later joins, and a function that fails is asked again', () =>
@@ -43,7 +50,7 @@ test('a node without a cluster says that its lookup fails, or gives no names of 
   withInside(async (cluster) => {
     const lookups = [
       [() => Promise.reject(new Error('ENOTFOUND peers')), /ENOTFOUND peers/],
-      [() => ['10.0.0.7:4369'], /10.0.0.7:4369/],
+      [() => ['http://10.0.0.7'], /10.0.0.7/],
       [() => null as never, /null/],
       [() => undefined as never, /undefined/],
       [() => [], /no other node/],

@@ -1,0 +1,114 @@
+/** The application in Paxos mode, on hosts that are network namespaces. All instances get the same `QUORATE_PEERS`. */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { NamespaceNetwork, skipWithoutNamespaces } from '../faults/namespaces.ts';
+import { temporaryDirectory } from '../kit/directories.ts';
+import { skipWithoutMounts } from '../kit/machine.ts';
+import { startProgram, type Program } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
+import { Journal, PROGRAM } from './journal.ts';
+
+const skip = skipWithoutNamespaces() || skipWithoutMounts();
+/** `ip netns exec` gives the instance its own mounts, so the machine's /etc/hosts is not affected. */
+const WITH_HOSTS = 'mount --bind "$1" /etc/hosts && shift && exec "$@"';
+
+interface Fleet {
+  readonly network: NamespaceNetwork;
+  readonly journal: Journal;
+  /** Starts an instance on a host, with the home directory that has the number `disk`. */
+  start(host: number, disk?: number): void;
+  stop(host: number, signal: NodeJS.Signals): Promise<void>;
+  /** Sets the addresses of the DNS name `app`. */
+  publish(hosts: readonly number[]): void;
+  untilWorking(...hosts: number[]): Promise<void>;
+  output(host: number): string;
+}
+
+async function openFleet(t: TestContext, hosts: readonly number[], peers: string): Promise<Fleet> {
+  const network = await NamespaceNetwork.open(hosts);
+  const instances = new Map<number, Program>();
+  const stop: Fleet['stop'] = async (host, signal) => {
+    instances.get(host)?.kill(signal);
+    await instances.get(host)?.ended();
+  };
+  t.after(async () => {
+    await Promise.all(hosts.map((host) => stop(host, 'SIGKILL')));
+    await network.close();
+  });
+  const [journal, directory] = [new Journal(t), temporaryDirectory(t)];
+  const hostsFile = join(directory, 'hosts');
+  writeFileSync(hostsFile, '');
+  return {
+    network,
+    journal,
+    stop,
+    start(host, disk = host) {
+      const { execPath = '', execArgv = [] } = network.placeOf(host);
+      const args = [...execArgv.slice(0, -1), 'sh', '-c', WITH_HOSTS, 'sh', hostsFile, process.execPath, PROGRAM];
+      const settings = { QUORATE_PEERS: peers, QUORATE_COOKIE: 'secret', XDG_STATE_HOME: join(directory, `${disk}`) };
+      instances.set(host, startProgram(t, execPath, args, { ...settings, ...journal.environment }));
+    },
+    publish: (listed) =>
+      writeFileSync(hostsFile, listed.map((host) => `${network.placeOf(host).listen.host} app\n`).join('')),
+    untilWorking: (...working) => journal.untilWorking(working.map((host) => instances.get(host)?.child.pid)),
+    output: (host) => instances.get(host)?.output() ?? '',
+  };
+}
+
+test('three hosts with a list of peers go through a rolling deploy and a partition', { skip }, async (t) => {
+  const hosts = [1, 2, 3];
+  const fleet = await openFleet(t, [...hosts, 4], '10.77.0.1:7000,10.77.0.2:7000,10.77.0.3:7000');
+  for (const host of hosts) fleet.start(host);
+  await fleet.untilWorking(...hosts);
+
+  for (const host of hosts) {
+    await fleet.stop(host, 'SIGTERM');
+    fleet.start(host);
+    await fleet.untilWorking(...hosts);
+  }
+  fleet.journal.assertCorrect();
+
+  // Each host is partitioned once, so one partition hits the singleton.
+  for (const host of hosts) {
+    const others = hosts.filter((other) => other !== host);
+    const partition = fleet.network.cut([host], others, 'both ways');
+    const printed = fleet.output(host).length;
+    await partition.begin();
+    await until(() => fleet.output(host).includes('quorum_lost', printed), 'the loss of the quorum', 60_000);
+    await fleet.untilWorking(...others);
+    await partition.end();
+    await fleet.untilWorking(...hosts);
+  }
+
+  fleet.start(4);
+  await fleet.untilWorking(...hosts, 4);
+  assert.equal(fleet.journal.entries('ready').at(-1)?.value, 'quorate-7000@10.77.0.4');
+  fleet.journal.assertCorrect();
+});
+
+test('pods bootstrap from DNS, and return with their disks at new addresses', { skip }, async (t) => {
+  const fleet = await openFleet(t, [1, 2, 3, 4, 5, 6], 'dns:app');
+  // DNS learns of a pod only after it has started.
+  fleet.publish([1]);
+  for (const host of [1, 2, 3]) fleet.start(host);
+  await Promise.all([1, 2, 3].map((host) => until(() => fleet.output(host).includes('node_started'), 'start', 60_000)));
+  fleet.publish([1, 2, 3]);
+  await fleet.untilWorking(1, 2, 3);
+
+  await fleet.stop(1, 'SIGTERM');
+  fleet.start(4, 1);
+  fleet.publish([2, 3, 4]);
+  await fleet.untilWorking(2, 3, 4);
+  fleet.journal.assertCorrect();
+
+  await Promise.all([2, 3, 4].map((host) => fleet.stop(host, 'SIGKILL')));
+  fleet.publish([5, 6, 2]);
+  fleet.start(5, 1);
+  fleet.start(6, 2);
+  fleet.start(2, 3);
+  await fleet.untilWorking(5, 6, 2);
+  // Ticks are missed while no instance runs. A second cluster would count from 1 again.
+  fleet.journal.assertCorrect(Infinity);
+});
