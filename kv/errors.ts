@@ -6,6 +6,7 @@
  * What a change function throws rejects as it is: nothing was written.
  */
 import { hasCode, QuorateError, type QuorateErrorOptions } from '../runtime/index.ts';
+import { renderError, type ConditionWithCode, type ErrorFields, type ErrorTable } from '../runtime/internal.ts';
 
 export type StoreErrorCode =
   | 'no_quorum'
@@ -18,6 +19,7 @@ export type StoreErrorCode =
   | 'fenced'
   | 'lock_lost'
   | 'overloaded'
+  | 'noconnection'
   | 'stopped'
   | 'no_bucket'
   | 'no_node'
@@ -36,6 +38,21 @@ export class StoreError extends QuorateError {
     this.name = 'StoreError';
     this.outcome = outcome;
   }
+}
+
+export type StoreErrorFactory<T extends ErrorTable> = <K extends ConditionWithCode<T, StoreErrorCode>>(
+  condition: K,
+  outcome: OutcomeOfFailure,
+  fields: ErrorFields<T, K>,
+  cause?: unknown,
+) => StoreError;
+
+/** Like `errorFactory`, for errors that also report whether the operation took effect. */
+export function storeErrorFactory<T extends ErrorTable>(table: T): StoreErrorFactory<T> {
+  return (condition, outcome, fields, cause) => {
+    const { code, message, details } = renderError(table, condition, fields);
+    return new StoreError(code as StoreErrorCode, outcome, message, { details, cause });
+  };
 }
 
 /**
@@ -75,16 +92,9 @@ export function stopped(bucket: string, outcome: 'unknown' | 'not-applied'): Sto
 
 export function noQuorum(bucket: string): StoreError {
   const message =
-    `bucket ${bucket}: fewer than a quorum of its members are connected and can vote (Cluster.status() says why; ` +
-    `after a start, await ready() first), or it was not its turn in time; nothing was done`;
+    `Bucket ${bucket} is unavailable or overloaded, and nothing was written. ` +
+    'health() says whether a quorum or the database is missing. After a start, await ready() first.';
   return new StoreError('no_quorum', 'not-applied', message);
-}
-
-/** The members of the bucket watch neither processes nor nodes nor keys. */
-export function unkept(bucket: string): StoreError {
-  const why = 'whose servers watch no pid, node or key: only until can end a key there, and kv.touch renews it';
-  const message = `bucket ${bucket} is kept in Redis, ${why}; nothing was done`;
-  return new StoreError('invalid_value', 'not-applied', message);
 }
 
 export function unknownOutcome(bucket: string): StoreError {

@@ -5,6 +5,7 @@
 export type { ChangeFunction } from './operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
 export type { BucketOptions } from './bucket/bucket.ts';
+export { POSTGRES_SCHEMA } from './backends/postgres/sql.ts';
 export { CASPaxos } from './keys/cas-paxos.ts';
 export type { QueryFunction } from './keys/cas-paxos.ts';
 export { Cluster } from './node/cluster.ts';

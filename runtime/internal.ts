@@ -20,6 +20,8 @@ export {
   type ConditionWithCode,
   type ErrorFactory,
   type ErrorFields,
+  type ErrorTable,
+  toPlainError,
   type PlainError,
 } from './errors.ts';
 export { Fifo, Line } from './fifo.ts';
@@ -128,4 +130,4 @@ export { assertFreeHandles, asSystemLimit } from './node/file-descriptors.ts';
 export { LogLimit } from './node/log-limit.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';
-export { addressInName, nameOfAddress } from './dist/port-names.ts';
+export { addressInName, isOnOtherMachine, machineTag, nameOfAddress } from './dist/port-names.ts';

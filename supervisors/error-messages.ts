@@ -11,6 +11,10 @@ export const OTP_ERRORS = {
     'noconnection',
     '<operation> got no reply: the connection to <node> was lost or never established.',
   ],
+  call_not_listening: [
+    'noconnection',
+    '<operation> was not sent: <node> runs on another machine and accepts no connections. Start all instances with the option listen.',
+  ],
   calling_self: [
     'calling_self',
     '<operation> failed: a process cannot call itself. Its timer and socket callbacks count as the process; wrap the call in run(() => ...).',

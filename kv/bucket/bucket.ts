@@ -4,13 +4,14 @@
  * all voters. A durable bucket keeps them until `Bucket.destroy`.
  */
 import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
-import { assertFlags, assertKnown, BadArgumentError, nameAtom, presentEnv } from '../../runtime/internal.ts';
+import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, presentEnv } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
 import { acceptorName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
 import { createBucketContext, type SweepTimes } from './context.ts';
-import { memberTree } from './tree.ts';
+import { isExternal } from './external/store.ts';
+import { bucketTree } from './tree.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -43,7 +44,8 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
     const options = checkBucketOptions(given);
     const { bucket, env = presentEnv() } = options;
     const { ephemeral = null, sweepTimes } = options;
-    return memberTree(createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env));
+    const context = createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env);
+    return bucketTree(context, isExternal(innerOf(self).scheduler));
   }
 }
 

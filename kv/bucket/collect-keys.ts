@@ -14,6 +14,8 @@ import { tellTrouble } from '../server/cast.ts';
 import { shardAt, SHARDS } from '../storage/keys/shards.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
+import { streamPages } from './external/listing.ts';
+import { isExternal } from './external/store.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
@@ -85,6 +87,7 @@ export async function* streamCells(
 ): AsyncGenerator<Cells | null> {
   const state = await despiteStalls(at, bucket, asker, () => readiness(at, bucket), Boolean);
   if (state === null) return yield null;
+  if (isExternal(at)) return yield* streamPages(at, bucket, selector);
   for (let from = 0; from < SHARDS;) {
     const look = (): Promise<Asked | null> =>
       despiteStalls(at, bucket, asker, () => askMembers(at, bucket, selector, from), isByQuorum);

@@ -42,6 +42,7 @@ export interface LocalProposer {
 /** Hears from the acceptor what those who watch are to be told. */
 export interface LocalLearner {
   readonly isWatched: boolean;
+  isSelected(key: Key): boolean;
   offered(message: RegisterRequest): void;
   learned(key: Key, cell: Cell): void;
   forgotten(key: Key): void;

@@ -73,17 +73,18 @@ export type LocalRequest = OperationRequest | (Asked & Urgency & { readonly kind
 
 /**
  * `ended`: the proposer ended, or there is none now, and the operation did not take effect: its successor may be asked.
- * `lost`: it ended after the operation had begun to take effect. `unkept`: the bucket cannot keep such a lifetime.
+ * `lost`: it ended after the operation had begun to take effect. `refused`: the bucket cannot store such a key.
  */
 export type Settled =
-  | Outcome
-  | { readonly kind: 'ended'; readonly wasHere: boolean }
-  | { readonly kind: 'lost' }
-  | { readonly kind: 'unkept' };
+  Outcome | { readonly kind: 'ended'; readonly wasHere: boolean } | { readonly kind: 'lost' } | Refusal;
+
+export interface Refusal {
+  readonly kind: 'refused';
+  readonly message: string;
+}
 
 export const ENDED: Settled = { kind: 'ended', wasHere: true };
 export const LOST: Settled = { kind: 'lost' };
-export const UNKEPT: Settled = { kind: 'unkept' };
 export const ABSENT: Settled = { kind: 'ended', wasHere: false };
 
 /** Gets the outcome of an operation, once. */
@@ -250,13 +251,14 @@ const OUTCOME_KINDS: readonly Settled['kind'][] = [
   'gave_up',
   'ended',
   'lost',
-  'unkept',
+  'refused',
 ];
 
 /** A put's result is the value of its cell, which does not go twice. */
 export function pushOutcome(writer: TermWriter, id: number, outcome: Settled, isPut: boolean): void {
   writeCount(writer, id);
   writer.u8(OUTCOME_KINDS.indexOf(outcome.kind));
+  if (outcome.kind === 'refused') writer.term(outcome.message);
   if (outcome.kind !== 'ok' && outcome.kind !== 'applied') return;
   writer.term(isPut ? null : outcome.result);
   if (outcome.kind === 'applied') return;
@@ -278,6 +280,7 @@ export function readOutcomes(bytes: Uint8Array, take: (id: number, outcome: Sett
       const result = reader.term();
       take(id, { kind, result, cell: readFlag(reader) ? readCell(reader) : null });
     } else if (kind === 'applied') take(id, { kind, result: reader.term() });
+    else if (kind === 'refused') take(id, { kind, message: String(reader.term()) });
     else take(id, kind === 'ended' ? ENDED : { kind });
   }
 }

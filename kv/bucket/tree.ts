@@ -3,18 +3,30 @@ import type { ChildSpec, SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName } from '../server/bucket-names.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import type { BucketContext } from './context.ts';
+import { ExternalProposerServer } from './external/proposer-server.ts';
 import { LearnerServer } from './learner/learner-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 
 const RESTARTS = { strategy: 'oneForOne', intensity: 5, periodMs: 5000 } as const;
 
-/** The tree of a bucket whose members are nodes. */
-export function memberTree(shared: BucketContext): SupervisorInit {
+/** In Postgres and Redis mode the backend keeps the keys, so the tree has no acceptor. */
+export function bucketTree(shared: BucketContext, isExternal: boolean): SupervisorInit {
   const { bucket } = shared;
-  const children: ChildSpec[] = [
-    { id: 'learner', start: (self) => LearnerServer.startLink(shared, { self, name: learnerName(bucket) }) },
-    { id: 'acceptor', start: (self) => AcceptorServer.startLink(shared, { self, name: acceptorName(bucket) }) },
-    { id: 'proposer', start: (self) => ProposerServer.startLink(shared, { self, name: proposerName(bucket) }) },
-  ];
+  const learner: ChildSpec = {
+    id: 'learner',
+    start: (self) => LearnerServer.startLink(shared, { self, name: learnerName(bucket) }),
+  };
+  const acceptor: ChildSpec = {
+    id: 'acceptor',
+    start: (self) => AcceptorServer.startLink(shared, { self, name: acceptorName(bucket) }),
+  };
+  const proposer: ChildSpec = {
+    id: 'proposer',
+    start: (self) => {
+      const options = { self, name: proposerName(bucket) };
+      return isExternal ? ExternalProposerServer.startLink(shared, options) : ProposerServer.startLink(shared, options);
+    },
+  };
+  const children = isExternal ? [learner, proposer] : [learner, acceptor, proposer];
   return { ...RESTARTS, children };
 }

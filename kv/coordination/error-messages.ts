@@ -1,6 +1,5 @@
 /** The errors of locks, leaders, singletons and cron, in the format of runtime/error-messages.ts. */
-import { renderError, type ErrorFields } from '../../runtime/internal.ts';
-import { StoreError, type OutcomeOfFailure } from '../errors.ts';
+import { storeErrorFactory, type StoreErrorFactory } from '../errors.ts';
 
 export const COORDINATION_ERRORS = {
   // Waiting for a lock
@@ -56,6 +55,10 @@ export const COORDINATION_ERRORS = {
     'overloaded',
     'The singleton <name> is starting, and <limit> calls are already waiting for it.',
   ],
+  singleton_not_linked: [
+    'noconnection',
+    'The singleton <name> runs on <node>, which is on another machine and accepts no connections. Start all instances with the option listen.',
+  ],
   singleton_nowhere: ['stopped', 'This node is shutting down, and no other node can start the singleton <name>.'],
   placement_failed: ['invalid_value', 'The placement function of <name> must return one of <nodes>: <why>'],
 
@@ -80,12 +83,4 @@ export const COORDINATION_ERRORS = {
   ],
 } as const;
 
-export function coordinationError<K extends keyof typeof COORDINATION_ERRORS>(
-  condition: K,
-  outcome: OutcomeOfFailure,
-  fields: ErrorFields<typeof COORDINATION_ERRORS, K>,
-  cause?: unknown,
-): StoreError {
-  const { code, message, details } = renderError(COORDINATION_ERRORS, condition, fields);
-  return new StoreError(code, outcome, message, { details, cause });
-}
+export const coordinationError: StoreErrorFactory<typeof COORDINATION_ERRORS> = storeErrorFactory(COORDINATION_ERRORS);

@@ -15,6 +15,7 @@ export const MEMBERSHIP_ERRORS = {
     'timeout',
     'The request did not finish within <timeoutMs> ms. Completed steps remain in effect. <why>',
   ],
+  no_voters: ['badarg', 'This cluster keeps its data in <backend>, so it has no voters to change.'],
   too_many_requests: ['overloaded', 'This node has <limit> open requests to the cluster. Try again later.'],
   grow_needs_node: [
     'resize_refused',

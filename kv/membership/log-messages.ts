@@ -9,6 +9,8 @@ interface Nodes {
   nodes: readonly string[];
 }
 
+export type BackendKind = 'postgres' | 'redis';
+
 /** States that last. They appear in `status.conditions` and in `health()`, and are logged once. */
 export interface ConditionFields {
   bootstrap_waiting: Nodes & { needed: number };
@@ -37,6 +39,7 @@ export interface ConditionFields {
   discovery_empty: { detail: string };
   cluster_size_differs: { configuredSize: number; clusterSize: number };
   storage_differs: Nodes;
+  backend_unavailable: { backend: BackendKind; detail: string };
 }
 
 export type Condition = EventOf<ConditionFields>;
@@ -62,6 +65,9 @@ export interface MembershipEventFields {
   disk_recovered: object;
   transfer_failed: { detail: string };
   handover_timed_out: { detail: string };
+  backend_available: { backend: BackendKind };
+  backend_degraded: { detail: string };
+  backend_data_lost: { backend: BackendKind; leaseMs: number };
 }
 
 export type ClusterLogFields = ConditionFields & MembershipEventFields & Record<StoreLogCode, { detail: string }>;
@@ -177,6 +183,7 @@ export const CONDITIONS: LogTable<ConditionFields> = {
       `This node has clusterSize ${f.configuredSize}, but the cluster has agreed on ${f.clusterSize}, which applies. ` +
       `Change the option, or run quorate resize ${f.configuredSize}.`,
   ),
+  backend_unavailable: warn((f) => `Cannot use ${f.backend}, and the node keeps retrying: ${f.detail}`),
   storage_differs: warn(
     (f) => `The cluster is stored on disk, so nodes with storage 'memory' cannot vote: ${f.nodes.join(', ')}.`,
   ),
@@ -212,6 +219,12 @@ export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
   ),
   disk_recovered: info(() => 'The data directory is usable again.'),
   transfer_failed: warn((f) => `The state transfer has failed and starts over: ${f.detail}`),
+  backend_available: info((f) => `The node can use ${f.backend} again.`),
+  backend_degraded: warn((f) => f.detail),
+  backend_data_lost: error(
+    (f) =>
+      `The data in ${f.backend} has gone back in time, as after a restore or a failover, and acknowledged writes are lost. This node has dropped its locks, and takes new ones in ${f.leaseMs} ms.`,
+  ),
   handover_timed_out: warn((f) => `The node stops before the handover has finished. ${f.detail}`),
 };
 

@@ -1,7 +1,7 @@
 /** The cluster as one node sees it, as plain data for people and programs. */
 import type { Member, NodeName } from '../paxos/messages.ts';
 import { bucketConditions, clusterConditions, warnings } from './conditions.ts';
-import { describeConditions, type Condition } from './log-messages.ts';
+import { describeConditions, type BackendKind, type Condition } from './log-messages.ts';
 import type { NodeStatus } from './messages.ts';
 import { blockedBy, bootstrapElectorate, isProposal } from './planner.ts';
 import { isGuest, namesOf, type Roster } from './roster.ts';
@@ -43,6 +43,11 @@ export interface ClusterStatus {
   readonly node: NodeName;
   /** The id of the cluster; null before this node has joined one. */
   readonly cluster: string | null;
+  /**
+   * Where the data is, if the nodes do not store it. Such a cluster has no voters. `nonVoters` lists its instances, and
+   * `hasQuorum` says whether the backend answers.
+   */
+  readonly backend?: BackendKind;
   readonly clusterSize: number;
   /** The connected members, including this node. Before the bootstrap, the connected initial members. */
   readonly connected: number;

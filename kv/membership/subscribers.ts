@@ -32,9 +32,10 @@ export class Subscribers {
     this.#all.delete(key);
   }
 
-  update(status: ClusterStatus, viewOf: (bucket: string) => BucketView): void {
+  /** `viewOf` is null if no bucket subscribes. */
+  update(status: ClusterStatus, viewOf: ((bucket: string) => BucketView) | null): void {
     for (const subscriber of this.#all.values()) {
-      const view = subscriber.bucket === null ? null : viewOf(subscriber.bucket);
+      const view = subscriber.bucket === null || viewOf === null ? null : viewOf(subscriber.bucket);
       if (equalTerms(view ?? status, subscriber.last)) continue;
       subscriber.last = view ?? status;
       this.#self.send(subscriber.pid, castTerm(view === null ? { kind: 'status', status } : { kind: 'view', view }));

@@ -18,6 +18,7 @@ import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2, type PlainEr
 import { StartError, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
+import { ExternalService, type ExternalOptions } from '../external/service.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
 import type { CheckedClusterOptions } from '../membership/options.ts';
 import { CLUSTER } from '../server/cast.ts';
@@ -42,14 +43,15 @@ const ROOT_MS = 15_000;
 
 export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
-export interface StoreOptions extends LockSettings {
+interface VoterOptions {
   readonly options: CheckedClusterOptions;
   readonly storage: StorageKind;
 }
 
-export interface TreeOptions extends StoreOptions {
-  readonly buckets: readonly BucketSpec[];
-}
+/** The data is either with the voters among the nodes, or in an external backend. */
+export type StoreOptions = LockSettings & (VoterOptions | { readonly external: ExternalOptions });
+
+export type TreeOptions = StoreOptions & { readonly buckets: readonly BucketSpec[] };
 
 /** The lock server runs on every node that runs its bucket. */
 export function hasLocks({ buckets }: TreeOptions): boolean {
@@ -154,19 +156,20 @@ export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise
 }
 
 function startTree(self: Self, starter: Pid, tree: TreeOptions): Promise<Pid> {
-  const { options, storage, buckets, leaseMs } = tree;
   const { env } = innerOf(self).scheduler;
-  const args = { options, storage, leaseMs, buckets: buckets.map(({ bucket }) => bucket) };
+  const args = { ...tree, buckets: tree.buckets.map(({ bucket }) => bucket) };
   const start = (supervisor: Self): Promise<Pid> => {
     markInternal(supervisor);
     supervisor.send(starter, supervisor.pid);
-    return ClusterServer.startLink(args, { self: supervisor, name: CLUSTER.name });
+    const named = { self: supervisor, name: CLUSTER.name };
+    return 'external' in args ? ExternalService.startLink(args, named) : ClusterServer.startLink(args, named);
   };
   // These buckets stop only with the node, so under `storage: 'memory'` they need not be ephemeral as well.
-  const children = buckets.map(({ bucket, ephemeral = false }) => Bucket.childSpec({ bucket, ephemeral, env }));
+  const children = tree.buckets.map(({ bucket, ephemeral = false }) => Bucket.childSpec({ bucket, ephemeral, env }));
   if (hasLocks(tree)) children.push(lockServerSpec(tree));
   const init: SupervisorInit = {
-    strategy: 'oneForOne',
+    // The lock server cannot outlive the connections of an external backend.
+    strategy: 'external' in tree ? 'restForOne' : 'oneForOne',
     intensity: 5,
     children: [{ id: CLUSTER.name, start }, ...children],
   };

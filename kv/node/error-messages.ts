@@ -1,12 +1,6 @@
 /** The errors of starting and managing a node, in the format of runtime/error-messages.ts. */
-import {
-  errorFactory,
-  renderError,
-  type ConditionWithCode,
-  type ErrorFactory,
-  type ErrorFields,
-} from '../../runtime/internal.ts';
-import { StoreError, type OutcomeOfFailure, type StoreErrorCode } from '../errors.ts';
+import { errorFactory, type ErrorFactory } from '../../runtime/internal.ts';
+import { storeErrorFactory, type StoreErrorFactory } from '../errors.ts';
 
 export const NODE_ERRORS = {
   // Options and environment variables
@@ -87,16 +81,4 @@ export const NODE_ERRORS = {
 } as const;
 
 export const nodeError: ErrorFactory<typeof NODE_ERRORS> = errorFactory(NODE_ERRORS);
-
-type StoreCondition = ConditionWithCode<typeof NODE_ERRORS, StoreErrorCode>;
-
-/** Like `nodeError`, for errors that also report whether the operation took effect. */
-export function nodeStoreError<K extends StoreCondition>(
-  condition: K,
-  outcome: OutcomeOfFailure,
-  fields: ErrorFields<typeof NODE_ERRORS, K>,
-  cause?: unknown,
-): StoreError {
-  const { code, message, details } = renderError(NODE_ERRORS, condition, fields);
-  return new StoreError(code, outcome, message, { details, cause });
-}
+export const nodeStoreError: StoreErrorFactory<typeof NODE_ERRORS> = storeErrorFactory(NODE_ERRORS);

@@ -9,6 +9,7 @@ import { isCount, isText, object, orNull } from '../server/shape.ts';
 import { memberIdAt } from '../storage/replica.ts';
 
 interface Description {
+  readonly node: string;
   /** The node name and the id of its data directory. */
   readonly member: string | null;
   readonly creation: number;
@@ -18,6 +19,7 @@ interface Description {
 }
 
 const isDescription = object({
+  node: isText,
   member: orNull(isText),
   creation: isCount,
   processTable: orNull(isText),
@@ -26,14 +28,21 @@ const isDescription = object({
 
 /**
  * `leavesChildren`: work under the node's locks can outlive its OS process, so the end of that process proves nothing.
+ * `isNeighbor` must confirm that a node with a loopback name is on this machine, because two machines can describe their
+ * process tables alike. That is always so in a cluster whose nodes must be connected.
  */
-export function incarnationAt(at: Scheduler, leavesChildren: boolean): Incarnation {
+export function incarnationAt(
+  at: Scheduler,
+  leavesChildren: boolean,
+  isNeighbor = (_node: string): boolean => true,
+): Incarnation {
   const node = at.nodeName.name;
   const processTable = at.env === realEnv && isLoopback(hostOf(node)) ? describeProcessTable() : null;
   const describe = (): Description => {
     const id = memberIdAt(at);
     const member = id === null ? null : `${node} ${id}`;
     return {
+      node,
       member,
       creation: nobodyOf(at).creation,
       processTable: leavesChildren ? null : processTable,
@@ -45,7 +54,9 @@ export function incarnationAt(at: Scheduler, leavesChildren: boolean): Incarnati
     const [other, own] = [described as Description, describe()];
     // Only one node at a time can lock a data directory.
     if (own.member !== null && other.member === own.member) return other.creation !== own.creation;
-    return processTable !== null && other.processTable === processTable && !isRunning(other.osPid);
+    return (
+      processTable !== null && other.processTable === processTable && isNeighbor(other.node) && !isRunning(other.osPid)
+    );
   };
   return { describe, hasEnded };
 }

@@ -25,7 +25,7 @@ export interface StoreFailureFields {
 }
 
 export interface NodeLogFields extends ClusterLogFields, StoreFailureFields {
-  node_started: BucketsByStorage & { node: string; dataDir?: string };
+  node_started: BucketsByStorage & { node: string; dataDir?: string; backend?: string; namespace?: string };
   local_in_container: object;
   node_ready: { node: string };
   store_start_slow: { elapsedMs: number; step: string };
@@ -63,11 +63,12 @@ export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
 
 const detail = (fields: { detail: string }): string => fields.detail;
 const blocked = ({ blockedBy }: Blocked): string => (blockedBy === null ? 'blocked' : `blocked by ${blockedBy}`);
-function startedText({ node, memory, disk, dataDir }: NodeLogFields['node_started']): string {
+function startedText({ node, memory, disk, dataDir, backend, namespace }: NodeLogFields['node_started']): string {
   const risk = 'Data in memory is lost if a majority of the members stops.';
   return [
     `${node} has started.`,
     ...(dataDir === undefined ? [] : [`Local mode, with the data directory ${dataDir}.`]),
+    ...(backend === undefined ? [] : [`Its data is in ${backend}, in the namespace ${namespace}.`]),
     ...labelled('In memory', memory),
     ...labelled('On disk', disk),
     ...(memory.length === 0 ? [] : [risk]),

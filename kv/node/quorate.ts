@@ -44,7 +44,7 @@ import { keepLooking, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
 import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
-import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
+import { healthReason, NODE_LOG, type HealthReason, type Log, type NodeLogEvent } from './log-messages.ts';
 import { metricsText } from './metric-families.ts';
 import type { Deployment } from './modes/deployment.ts';
 import { planDeployment } from './modes/select.ts';
@@ -178,9 +178,7 @@ async function startNode(
     const node = await LocalNode.start({ ...nodeOptions, preload });
     running = new RunningQuorate(node, tree, options, probes, finder);
     await running.start();
-    const { isLocal, dataDir } = tree.options;
-    const stored = { ...bucketsByStorage(own, tree.storage), ...(isLocal && dataDir ? { dataDir } : {}) };
-    writeLog(loggerOf(options), logLine(NODE_LOG, node.name, { code: 'node_started', node: node.name, ...stored }));
+    writeLog(loggerOf(options), logLine(NODE_LOG, node.name, startedEvent(node.name, tree)));
     onStarted?.();
     if (options.env === undefined) stopAtEnd(running, takesSignals);
   } catch (error) {
@@ -190,6 +188,16 @@ async function startNode(
     throw asSystemLimit(error);
   }
   return running;
+}
+
+function startedEvent(node: string, tree: TreeOptions): NodeLogEvent {
+  if ('external' in tree) {
+    const { backend, namespace } = tree.external;
+    return { code: 'node_started', node, memory: [], disk: [], backend: backend.kind, namespace };
+  }
+  const { isLocal, dataDir } = tree.options;
+  const stored = bucketsByStorage(tree.buckets, tree.storage);
+  return { code: 'node_started', node, ...stored, ...(isLocal && dataDir ? { dataDir } : {}) };
 }
 
 class RunningQuorate implements Quorate {

@@ -22,6 +22,7 @@ import {
   subscribe,
   type EventOf,
 } from '../../runtime/internal.ts';
+import { EXTERNAL_MODE } from '../bucket/external/store.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { standInName } from '../server/bucket-names.ts';
 import { STOPPING } from '../server/cast.ts';
@@ -71,6 +72,7 @@ export class StoreKeeper {
     const node = this.#node;
     const names = this.#tree.buckets.map(({ bucket }) => standInName(bucket));
     if (node.systemThread !== 0) this.#standIns = names.map((name) => node.spawn(standIn, { name }));
+    if ('external' in this.#tree) node.spawn(standIn, { name: EXTERNAL_MODE });
     await this.#startRoot(this.#tree);
     if (node.systemThread !== 0) this.#unsubscribe = subscribe(distChannel, this.#onDist);
     node.on('thread', (thread, what) => {
@@ -155,10 +157,14 @@ export class StoreKeeper {
     this.watch(this.#root);
   }
 
+  /** Without a data directory the hard state was lost with the thread. Bootstrapping again would split the cluster. */
+  #treeForRestart(): TreeOptions {
+    const tree = this.#tree;
+    if ('external' in tree || tree.options.dataDir !== null || this.#wasAlone) return tree;
+    return { ...tree, options: { ...tree.options, mayBootstrap: false } };
+  }
+
   async #startAgain(): Promise<void> {
-    const { options } = this.#tree;
-    // Without a data directory the hard state was lost with the thread. Bootstrapping again would split the cluster.
-    const mayBootstrap = options.mayBootstrap && (options.dataDir !== null || this.#wasAlone);
     const node = this.#node;
     this.#isRestarting = true;
     let needsNewThread = false;
@@ -166,7 +172,7 @@ export class StoreKeeper {
       if (this.#root !== null && node.isAlive(this.#root)) return;
       if (needsNewThread) return node.killThread(node.systemThread);
       try {
-        return await this.#startRoot({ ...this.#tree, options: { ...options, mayBootstrap } });
+        return await this.#startRoot(this.#treeForRestart());
       } catch (error) {
         this.#reportFailure({ code: 'store_restart_failed', detail: (error as Error).message });
         // Node.js never retries a module that failed to load in a thread, for example for lack of file descriptors.

@@ -3,7 +3,8 @@
  * on an abort and where `noQuorum: 'fail'` asks for it. Everything else resolves to the plain value, or rejects with
  * StoreError. Codes and outcomes are the same, see `errors.ts`.
  */
-import { noQuorum, unkept, unknownOutcome, StoreError, type StoreErrorCode } from '../errors.ts';
+import type { Refusal } from '../bucket/requests.ts';
+import { noQuorum, unknownOutcome, StoreError, type StoreErrorCode } from '../errors.ts';
 import type { Invalid } from '../key.ts';
 import { versionOf } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
@@ -53,7 +54,7 @@ export interface Style<T> {
 /** An operation that is done; `applied`: and changed again since. */
 export type Done = Outcome & { readonly kind: 'ok' | 'applied' };
 
-export function isDone(outcome: Outcome | { readonly kind: 'unkept' }): outcome is Done {
+export function isDone(outcome: Outcome | Refusal): outcome is Done {
   return outcome.kind === 'ok' || outcome.kind === 'applied';
 }
 
@@ -80,8 +81,8 @@ export function found<T>(value: T, cell: Cell | null): Found<T> {
 }
 
 /** The error of an operation that was not answered. */
-export function failureOf(outcome: Outcome | { readonly kind: 'unkept' }, bucket: string): StoreError {
-  if (outcome.kind === 'unkept') return unkept(bucket);
+export function failureOf(outcome: Outcome | Refusal, bucket: string): StoreError {
+  if (outcome.kind === 'refused') return new StoreError('invalid_value', 'not-applied', outcome.message);
   return outcome.kind === 'no_quorum' ? noQuorum(bucket) : unknownOutcome(bucket);
 }
 

@@ -6,6 +6,9 @@
 import { Line, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 
+/** The scheduler of a thread, or a backend. Each has lines of its own. */
+type Owner = Pick<Scheduler, 'env'>;
+
 /** Tells one that waits that it is its turn, or that it needs none; false when it does not take it. */
 type Offer = (isNeeded: boolean) => boolean;
 
@@ -14,16 +17,16 @@ const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
 /** There is a line for as long as somebody has the turn. */
-const linesOf: WeakMap<Scheduler, Map<string, Line<Offer>>> = new WeakMap();
+const linesOf: WeakMap<Owner, Map<string, Line<Offer>>> = new WeakMap();
 
 /** The place of one operation in the line of its key. */
 export class Turn {
-  readonly #at: Scheduler;
+  readonly #at: Owner;
   readonly #lines: Map<string, Line<Offer>>;
   readonly #name: string;
   #isHeld = false;
 
-  constructor(at: Scheduler, bucket: string, key: string) {
+  constructor(at: Owner, bucket: string, key: string) {
     this.#at = at;
     this.#name = `${bucket}\0${key}`;
     this.#lines = linesOf.get(at) ?? new KeyMap();

@@ -51,6 +51,8 @@ export interface Outside {
   reserveNames(names: readonly Atom[]): Promise<Unreachable>;
   /** Ends the connection to a node, after what this thread has sent to it; false when there was none. */
   disconnect(node: Atom): Promise<boolean>;
+  /** As `LocalNode.setCookie`, but only until the system thread is replaced. */
+  setCookie(node: Atom, cookie: string | null): Promise<void>;
   /** Names of the nodes that are connected. */
   nodes(): readonly Atom[];
   /**
@@ -101,6 +103,7 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
     disconnect: () => Promise.resolve(false),
     watchNode: (node) => defer(() => onNodeLost(node)),
     nodes: () => [],
+    setCookie: () => Promise.resolve(),
     onNodeUp: () => () => undefined,
     isolate: () => Promise.reject(createNoThreadsError('spawn with isolated: true')),
     explainRefusal: () => undefined,

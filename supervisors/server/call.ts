@@ -42,6 +42,7 @@ import {
   tuple3,
   type MailMark,
   type PlainError,
+  isOnOtherMachine,
 } from '../../runtime/internal.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, renderOtpError, type CallErrorCode } from '../errors.ts';
@@ -343,8 +344,10 @@ function describeFailed(
       return renderOtpError('call_noproc', { operation });
     case 'timeout':
       return renderOtpError(isUnsent === true ? 'call_unsent' : 'call_timeout', { operation, timeoutMs });
-    case 'noconnection':
-      return renderOtpError('call_noconnection', { operation, node: isTuple(why) ? textOf(why[1]) : 'its node' });
+    case 'noconnection': {
+      const node = isTuple(why) ? textOf(why[1]) : 'its node';
+      return renderOtpError(isOnOtherMachine(node) ? 'call_not_listening' : 'call_noconnection', { operation, node });
+    }
     case 'calling_self':
       return renderOtpError('calling_self', { operation });
     case 'exit':

@@ -1,6 +1,9 @@
 /** The only test of the wording of thrown errors. Other tests assert `code` and `details`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
+import { EXTERNAL_BUCKET_ERRORS } from '../../kv/bucket/external/error-messages.ts';
+import { EXTERNAL_ERRORS } from '../../kv/external/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
@@ -20,6 +23,7 @@ import { assertSnapshot } from '../kit/snapshot.ts';
 const SAMPLES: ErrorDetails = {
   answer: 'ok',
   argument: 'isolated',
+  backend: 'postgres',
   base: 'GenServer',
   bucket: 'sessions',
   bytes: 20_000,
@@ -89,7 +93,17 @@ function renderAll(table: ErrorTable): string {
 test('the messages of all errors match the snapshot', () => {
   assertSnapshot(
     'error-messages',
-    [RUNTIME_ERRORS, OTP_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, COORDINATION_ERRORS, NODE_ERRORS]
+    [
+      RUNTIME_ERRORS,
+      OTP_ERRORS,
+      STORAGE_ERRORS,
+      MEMBERSHIP_ERRORS,
+      COORDINATION_ERRORS,
+      NODE_ERRORS,
+      EXTERNAL_ERRORS,
+      EXTERNAL_BUCKET_ERRORS,
+      POSTGRES_ERRORS,
+    ]
       .map(renderAll)
       .join('\n\n'),
   );

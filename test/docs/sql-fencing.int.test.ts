@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { skipWithoutPostgres, startPostgres } from '../kit/postgres.ts';
+import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { createLockCluster, hold, startThree, type LockProgram } from '../kv/kit/lock-programs.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 import { findBlocks } from './blocks.ts';
@@ -34,7 +34,7 @@ function documentedRecipe(): Recipe {
 
 /** A and B each try to sell one of 10 apples: A reads and is paused, B gets the lock and reads, A writes, B writes. */
 async function sellAcrossPause(t: TestContext, { migrate, read, write }: Recipe): Promise<object> {
-  const url = await startPostgres(t);
+  const { url } = await PostgresServer.start(t);
   const [a, b] = await startThree(await createLockCluster(t, 2000));
   const sql = (at: LockProgram, statement: string, ...parameters: unknown[]): Promise<Result> =>
     at.ask('sql', url, statement, parameters) as Promise<Result>;

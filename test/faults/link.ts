@@ -19,6 +19,8 @@ const HELD_BYTES_MAX = 256 * 1024;
 
 /** A proxy for connections that one node makes to another; their bytes go both ways. */
 export class Link {
+  /** How many pieces of data have come from the side that connects. */
+  chunksSent = 0;
   readonly #server: Server;
   readonly #connections = new Set<ProxiedConnection>();
   readonly #random: () => number;
@@ -51,6 +53,11 @@ export class Link {
     for (const connection of this.#connections) connection.set(mode);
   }
 
+  /** The existing connections become silent, and new ones work. */
+  freezeConnections(): void {
+    for (const connection of this.#connections) connection.set({ kind: 'silent', towards: 'both' });
+  }
+
   async close(): Promise<void> {
     for (const connection of this.#connections) connection.cut();
     await new Promise((resolve) => this.#server.close(resolve));
@@ -63,6 +70,7 @@ export class Link {
     }
     const target = connect({ host: '127.0.0.1', port: this.#targetPort, allowHalfOpen: true });
     const connection = new ProxiedConnection(socket, target, this.#random, () => this.#connections.delete(connection));
+    socket.on('data', () => (this.chunksSent += 1));
     this.#connections.add(connection);
     connection.set(this.#mode);
   }

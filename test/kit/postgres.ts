@@ -1,9 +1,10 @@
-/** A real Postgres server for one test. If Postgres is missing the test is skipped, except with `CI=true`. */
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+/** Real Postgres and PgBouncer servers. If one is missing, the test is skipped, except with `CI=true`. */
+import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Client } from 'pg';
 import { freePort } from './ports.ts';
 import { endWithTest, type Owner } from './programs.ts';
 import { until } from './wait.ts';
@@ -18,13 +19,17 @@ function findPrograms(): string | undefined {
   return directories.find((directory) => spawnSync(join(directory, 'initdb'), ['--version']).status === 0);
 }
 
-/** For the `skip` option of a test. */
-export function skipWithoutPostgres(): string | false {
-  if (findPrograms() !== undefined || process.env['CI'] === 'true') return false;
-  return 'Postgres is not installed (with CI=true this is a failure)';
+function findPgBouncer(): string | undefined {
+  return ['pgbouncer', '/usr/sbin/pgbouncer'].find((path) => spawnSync(path, ['--version']).status === 0);
 }
 
-/** Postgres refuses to run as root. */
+/** For the `skip` option of a test. */
+export function skipWithoutPostgres(): string | false {
+  if ((findPrograms() !== undefined && findPgBouncer() !== undefined) || process.env['CI'] === 'true') return false;
+  return 'Postgres or PgBouncer is not installed (with CI=true this is a failure)';
+}
+
+/** Both refuse to run as root. */
 function giveToNobody(directory: string): { uid: number; gid: number } {
   const idOf = (flag: string): number => Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }));
   const [uid, gid] = [idOf('-u'), idOf('-g')];
@@ -32,26 +37,100 @@ function giveToNobody(directory: string): { uid: number; gid: number } {
   return { uid, gid };
 }
 
-/** Resolves to the URL of an empty database. */
-export async function startPostgres(test: Owner): Promise<string> {
-  const programs = findPrograms() ?? '';
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-postgres-'));
-  const options = { cwd: directory, ...(process.getuid?.() === 0 ? giveToNobody(directory) : {}) };
-  execFileSync(join(programs, 'initdb'), ['-D', '.', '-U', 'test', '-A', 'trust', '--no-locale', '--no-sync'], options);
-  const port = await freePort();
-  const args = ['-D', '.', '-h', '127.0.0.1', '-p', String(port), '-k', '', '-F'];
-  const server = spawn(join(programs, 'postgres'), args, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
-  const closed = once(server, 'close');
-  endWithTest(test, server);
-  test.after(async () => {
-    // Unlike SIGKILL, this signal also stops the server's children and frees its shared memory.
-    server.kill('SIGQUIT');
-    await closed;
-    rmSync(directory, { recursive: true, force: true });
-  });
-  let log = '';
-  server.stderr.on('data', (chunk: Buffer) => (log += String(chunk)));
-  await until(() => log.includes('ready to accept connections') || server.exitCode !== null, 'Postgres to start');
-  if (server.exitCode !== null) throw new Error(log);
+export class PostgresServer {
+  readonly port: number;
+  readonly url: string;
+  readonly #test: Owner;
+  readonly #programs = findPrograms() ?? '';
+  readonly #options: { readonly cwd: string; readonly uid?: number; readonly gid?: number };
+  #server: ChildProcess | null = null;
+
+  /** Starts a server with an empty database. It does not sync, so it must not lose power. */
+  static async start(test: Owner): Promise<PostgresServer> {
+    const server = new PostgresServer(test, await freePort());
+    const args = ['-D', 'data', '-U', 'test', '-A', 'trust', '--no-locale', '--no-sync'];
+    execFileSync(join(server.#programs, 'initdb'), args, server.#options);
+    await server.resume();
+    return server;
+  }
+
+  private constructor(test: Owner, port: number) {
+    const cwd = mkdtempSync(join(tmpdir(), 'quorate-postgres-'));
+    this.#test = test;
+    this.port = port;
+    this.url = urlAt(port);
+    this.#options = { cwd, ...(process.getuid?.() === 0 ? giveToNobody(cwd) : {}) };
+    test.after(async () => {
+      await this.stop();
+      rmSync(cwd, { recursive: true, force: true });
+    });
+  }
+
+  async resume(): Promise<void> {
+    const args = ['-D', 'data', '-h', '127.0.0.1', '-p', String(this.port), '-k', '', '-F'];
+    this.#server = await this.#spawn(join(this.#programs, 'postgres'), args, 'ready to accept connections');
+  }
+
+  /** Stops without a checkpoint. Unlike SIGKILL, this signal also stops the children and frees the shared memory. */
+  async stop(): Promise<void> {
+    const server = this.#server;
+    this.#server = null;
+    if (server?.exitCode === null && server.kill('SIGQUIT')) await once(server, 'close');
+  }
+
+  /** Copies the data while the server is stopped. Resolves to a function that restarts the server on that copy. */
+  async backUp(): Promise<() => Promise<void>> {
+    const [data, backup] = ['data', 'backup'].map((name) => join(this.#options.cwd, name)) as [string, string];
+    await this.stop();
+    execFileSync('cp', ['-a', data, backup]);
+    await this.resume();
+    return async () => {
+      await this.stop();
+      rmSync(data, { recursive: true });
+      renameSync(backup, data);
+      await this.resume();
+    };
+  }
+
+  async query<Row>(sql: string): Promise<Row[]> {
+    const client = new Client(this.url);
+    await client.connect();
+    return client
+      .query(sql)
+      .then(({ rows }) => rows as Row[])
+      .finally(() => client.end());
+  }
+
+  /** Starts PgBouncer in transaction mode, with fewer server connections than clients. Resolves to its port. */
+  async startPooler(): Promise<number> {
+    const port = await freePort();
+    const settings = [
+      '[databases]',
+      `postgres = host=127.0.0.1 port=${this.port} user=test`,
+      '[pgbouncer]',
+      `listen_addr = 127.0.0.1\nlisten_port = ${port}\nunix_socket_dir =\nauth_type = any`,
+      'pool_mode = transaction\ndefault_pool_size = 2\nserver_round_robin = 1',
+      // By default PgBouncer refuses clients for 15 s after it has failed to reach the database.
+      'server_login_retry = 1',
+    ];
+    writeFileSync(join(this.#options.cwd, 'pgbouncer.ini'), `${settings.join('\n')}\n`);
+    const pooler = await this.#spawn(findPgBouncer() ?? 'pgbouncer', ['pgbouncer.ini'], 'process up');
+    this.#test.after(() => pooler.kill('SIGKILL'));
+    return port;
+  }
+
+  async #spawn(program: string, args: readonly string[], readyLine: string): Promise<ChildProcess> {
+    const server = spawn(program, args, { ...this.#options, stdio: ['ignore', 'ignore', 'pipe'] });
+    endWithTest(this.#test, server);
+    let log = '';
+    server.stderr.on('data', (chunk: Buffer) => (log = (log + String(chunk)).slice(-10_000)));
+    await until(() => log.includes(readyLine) || server.exitCode !== null, `${program} to start`);
+    if (server.exitCode !== null) throw new Error(log);
+    return server;
+  }
+}
+
+/** The URL of the database through a pooler or a proxy. */
+export function urlAt(port: number): string {
   return `postgres://test@127.0.0.1:${port}/postgres`;
 }

@@ -36,7 +36,7 @@ const FLOORS: Readonly<Record<string, string>> = {
   runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
   kv:
-    'paxos server storage membership bucket operations watch roles keys backends coordination ' +
+    'paxos server storage membership bucket operations watch roles keys backends coordination external ' +
     'observe node backup otel testing paxtor.ts index.ts cli cli.ts',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -54,7 +54,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'kv/roles': ['kv/paxos'],
 };
 const FOR_ALL =
-  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
+  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|key|key-map|sets|backends\/(?:backend|registers))\.ts$/;
 
 /** `kv/bucket` of whatever lies in it. */
 const folderOf = (path: string): string => path.split('/', 2).join('/');

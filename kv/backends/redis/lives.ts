@@ -8,7 +8,7 @@ import { isForgettable, type Change } from '../../paxos/change.ts';
 import type { Ballot, Bind, Cell, Lifetime } from '../../paxos/messages.ts';
 import { createErase, renewOperation, type Operation } from '../../paxos/operation.ts';
 import type { Proposer } from '../../paxos/proposer-state.ts';
-import { UNKEPT, type Settle, type Settled } from '../../bucket/requests.ts';
+import { type Settle, type Settled } from '../../bucket/requests.ts';
 import type { LocalProposer } from '../../bucket/context.ts';
 
 /** Instead of a result: this life was over. */
@@ -74,7 +74,7 @@ export class Lives implements LocalProposer {
         return this.#env.defer(() => this.#erase(operation, result.life, again));
       }
       if (settled.kind === 'ok' && settled.cell !== null && isForgettable(settled.cell)) this.#onGone(operation.key);
-      (tag as Settle | undefined)?.(result === REFUSED ? UNKEPT : settled);
+      (tag as Settle | undefined)?.(result === REFUSED ? { kind: 'refused', message: '' } : settled);
     };
     this.#proposer.run(operation);
   }

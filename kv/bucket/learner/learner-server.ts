@@ -16,6 +16,7 @@ import {
 } from '../../../supervisors/index.ts';
 import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
+import { isExternal } from '../external/store.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
 import { isSelector, type Selector } from '../../server/selector.ts';
@@ -76,7 +77,8 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Buck
     // nobody else can say for a watcher what it is to be fed
     if (request.kind === 'watch' && samePid(request.pid, from[0])) this.#watch(request, learned);
     const hasMore = (this.#watching.get(from[0].key)?.feed.bytes ?? 0) > 0;
-    return Next.reply({ isActive: this.#shared.acceptor?.core.active === true, hasMore }, learned);
+    const isActive = this.#shared.acceptor?.core.active ?? isExternal(innerOf(this.self).scheduler);
+    return Next.reply({ isActive, hasMore }, learned);
   }
 
   protected override onCast(_message: never, learned: Learned): CastResult<Learned> {

@@ -209,13 +209,13 @@ export class Learned {
     return found;
   }
 
-  #isSelected(key: Key): boolean {
+  isSelected(key: Key): boolean {
     for (const feed of this.#byPrefix.candidates(key)) if (feed.selects(key)) return true;
     return this.#byKey.has(key);
   }
 
   #keep(key: Key, cell: Cell): void {
-    if (!this.#isSelected(key)) return;
+    if (!this.isSelected(key)) return;
     if ((this.#unweighedBytes += key.length + sizeOf(cell)) > OFFERED_BYTES_MAX) this.#weigh();
     const { cells } = this.#offeredFor(key);
     cells.push(cell);

@@ -8,6 +8,8 @@ import type { Operation } from '../../paxos/operation.ts';
 import type { LocalProposer } from '../context.ts';
 import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';
 
+type Engine = Pick<LocalProposer, 'run' | 'cancel'>;
+
 /** What goes to one client. */
 interface Answers {
   readonly client: Pid;
@@ -15,7 +17,7 @@ interface Answers {
 }
 
 export class ClientService {
-  readonly #engine: LocalProposer;
+  readonly #engine: Engine;
   readonly #self: Self;
   readonly #env: Env;
   readonly #outboxes: Map<string, Answers> = new Map();
@@ -23,7 +25,7 @@ export class ClientService {
   readonly #cancellable: Map<string, Operation> = new Map();
   #isFlushing = false;
 
-  constructor(engine: LocalProposer, self: Self, env: Env) {
+  constructor(engine: Engine, self: Self, env: Env) {
     this.#engine = engine;
     this.#self = self;
     this.#env = env;

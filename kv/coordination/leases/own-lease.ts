@@ -55,10 +55,10 @@ export class OwnLease {
     return this.#term?.deadline.remainingMs() ?? 0;
   }
 
-  /** Creates a lease in the background, unless there is one. */
-  request(): void {
+  /** Creates a lease in the background, unless there is one or one has been requested. */
+  request(afterMs = 0): void {
     this.#neededAtMs = this.#env.now();
-    if (!this.#isRunning) void this.#run();
+    if (!this.#isRunning) void this.#run(afterMs);
   }
 
   /** Expires the lease at once. All holders must have stopped. If the write fails, the lease runs out instead. */
@@ -73,8 +73,9 @@ export class OwnLease {
     this.#end();
   }
 
-  async #run(): Promise<void> {
+  async #run(afterMs: number): Promise<void> {
     this.#isRunning = true;
+    if (afterMs > 0) await pause(this.#env, afterMs, this.#closed.signal);
     while (!this.#closed.signal.aborted && this.#owner.isLeaseNeeded()) {
       const term = await this.#create();
       if (term === null) await pause(this.#env, RETRY_MS, this.#closed.signal);

@@ -76,6 +76,8 @@ export type ServiceCall =
   | { readonly kind: 'list'; readonly prefix: RegisterKey }
   | { readonly kind: 'queue'; readonly key: RegisterKey }
   | { readonly kind: 'queues'; readonly prefix: RegisterKey }
+  /** The id of the node's lease, or null. */
+  | { readonly kind: 'lease' }
   | { readonly kind: 'drain' };
 
 /** An entry whose lease has not expired. */
@@ -94,6 +96,7 @@ export interface ServiceReplies {
   list: (Versioned & { readonly key: RegisterKey })[];
   queue: LiveQueue;
   queues: LiveQueue[];
+  lease: string | null;
   drain: null;
 }
 
@@ -135,5 +138,6 @@ export const isServiceCall: Shape = union({
   list: { prefix: isText },
   queue: { key: isText },
   queues: { prefix: isText },
+  lease: {},
   drain: {},
 });

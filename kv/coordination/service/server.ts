@@ -60,6 +60,8 @@ export interface LockServerArgs {
   readonly registers: Registers;
   readonly leaseMs: number;
   readonly incarnation: Incarnation;
+  /** With this, the node takes a lease after that many milliseconds, and keeps it while it holds no lock. */
+  readonly permanentAfterMs?: number;
 }
 
 /** The client process of one thread. */
@@ -97,10 +99,11 @@ export class LockServer
   #leases!: LeaseWatcher;
   #table!: LockTable;
   #announced: LeaseId | null = null;
+  #isLeasePermanent = false;
   #phase: Phase = 'running';
   #sweep: TimerHandle | null = null;
 
-  protected override begin({ registers, leaseMs, incarnation }: LockServerArgs): InitResult<null> {
+  protected override begin({ registers, leaseMs, incarnation, permanentAfterMs }: LockServerArgs): InitResult<null> {
     const { self } = this;
     const { env } = (this.#at = innerOf(self).scheduler);
     const record = (): LeaseRecord => ({ server: self.pid, leaseMs, incarnation: incarnation.describe() });
@@ -108,6 +111,8 @@ export class LockServer
     this.#lease = new OwnLease(registers, env, leaseTimes(leaseMs), record, this);
     this.#leases = new LeaseWatcher(registers, self, incarnation, this);
     this.#table = new LockTable(registers, env, this.#lease, this.#leases, self.signal);
+    this.#isLeasePermanent = permanentAfterMs !== undefined;
+    if (permanentAfterMs !== undefined) this.#lease.request(permanentAfterMs);
     this.#scheduleSweep();
     onAbort(self.signal, () => {
       this.#lease.close();
@@ -171,7 +176,7 @@ export class LockServer
   }
 
   isLeaseNeeded(): boolean {
-    return this.#table.hasRequests;
+    return this.#isLeasePermanent || this.#table.hasRequests;
   }
 
   onRenewed(): void {
@@ -274,6 +279,8 @@ export class LockServer
       case 'queues':
         await this.#table.settled();
         return Promise.all((await this.#list(call.prefix)).map((found) => this.#liveQueue(found.key, found)));
+      case 'lease':
+        return this.#lease.current();
       case 'drain':
         return this.#drain().then(() => null);
     }

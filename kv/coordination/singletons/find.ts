@@ -8,6 +8,7 @@ import {
   GEN_CALL,
   innerOf,
   isAnswerTo,
+  isOnOtherMachine,
   nameAtom,
   onAbort,
   type Scheduler,
@@ -99,6 +100,12 @@ function isReachable(at: Scheduler, pid: Pid): boolean {
   return pid.nodeAtom === at.nodeName ? at.isAlive(pid) : at.outside.nodes().includes(pid.nodeAtom);
 }
 
+/** @throws `noconnection` */
+function assertLinkable(at: Scheduler, { key }: SingletonRef, pid: Pid): void {
+  if (!isOnOtherMachine(pid.node) || isReachable(at, pid)) return;
+  throw coordinationError('singleton_not_linked', 'not-applied', { name: describeValue(key), node: pid.node });
+}
+
 function isSameClass({ classId }: SingletonRef, running: string | null): boolean {
   return classId === null || running === null || classId === running;
 }
@@ -162,6 +169,7 @@ class Locator {
     let event = await this.#nextEvent(Infinity);
     for (let waitMs = RETRY_MS_MIN; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
       const holder = event === null ? await holderWithin(this.#self, this.#ref, this.#deadlineMs) : event.holder;
+      if (holder !== null) assertLinkable(this.#at, this.#ref, holder.pid);
       const runner = holder?.pid ?? (await this.#startRunner());
       const answer = runner === null ? null : await this.#askWhere(runner);
       const location = locationIn(answer);

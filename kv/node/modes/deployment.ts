@@ -22,8 +22,9 @@ export interface Deployment {
 }
 
 /** A name that no other node has had. It contains `port`, or else a port that is free at this moment. */
-export async function uniqueName(host: string, port = 0): Promise<string> {
-  return nameOfAddress({ host, port: port || (await freePort()) }, randomId(realEnv, 4));
+export async function uniqueName(host: string, port = 0, machineTag?: string): Promise<string> {
+  const id = (machineTag === undefined ? '' : `${machineTag}_`) + randomId(realEnv, 4);
+  return nameOfAddress({ host, port: port || (await freePort()) }, id);
 }
 
 function freePort(): Promise<number> {

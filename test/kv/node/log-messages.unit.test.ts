@@ -162,6 +162,7 @@ const CONDITIONS: Samples<ConditionFields> = {
   peer_unreachable: Object.keys(DIAL_HINTS).map((reason) => ({ ...member, reason })),
   discovery_empty: [detail],
   cluster_size_differs: [{ configuredSize: 3, clusterSize: 5 }],
+  backend_unavailable: [{ backend: 'postgres', detail: 'connect ECONNREFUSED 10.0.0.9:5432' }],
   storage_differs: [one],
 };
 
@@ -182,6 +183,9 @@ const NODE: Samples<NodeLogFields> = {
   memory_reset: [{ ...nodes, epoch: 2 }],
   disk_recovered: [{}],
   transfer_failed: [detail],
+  backend_available: [{ backend: 'postgres' }],
+  backend_degraded: [{ detail: 'A sample problem.' }],
+  backend_data_lost: [{ backend: 'postgres', leaseMs: 15_000 }],
   handover_timed_out: [detail],
   store_start_slow: [{ elapsedMs: 10_200, step: '<step>' }],
   store_thread_killed: [blocked],

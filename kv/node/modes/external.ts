@@ -1,0 +1,94 @@
+/** Postgres and Redis mode: the instances keep no state, and agree through servers that they share. */
+import { networkInterfaces } from 'node:os';
+import type { NodeOptions } from '../../../runtime/index.ts';
+import {
+  EVERYWHERE,
+  hostOf,
+  invalidArgument,
+  isLoopback,
+  machineTag,
+  runtimeError,
+} from '../../../runtime/internal.ts';
+import { externalError } from '../../external/error-messages.ts';
+import type { BackendSettings } from '../../external/service.ts';
+import { randomCookie } from '../../storage/cookie-file.ts';
+import { readLeaseMs } from '../coordination.ts';
+import type { QuorateOptions } from '../quorate-options.ts';
+import { uniqueName, type Deployment } from './deployment.ts';
+
+/** Long enough for a restart or a failover of a managed database. */
+const LEASE_MS = { postgres: 15_000, redis: undefined };
+const UNSUPPORTED = ['clusterSize', 'bootstrap', 'replaceAfterMs', 'dataDir', 'storage'] as const;
+/** Such a name needs no quoting in SQL. */
+const NAMESPACE = /^[\w.:-]{1,100}$/;
+
+export async function planExternal(options: QuorateOptions): Promise<Deployment> {
+  const { namespace = 'default', cookie, name, listen } = options;
+  const backend = backendOf(options);
+  const other = options.locks === false ? 'locks: false' : UNSUPPORTED.find((option) => options[option] !== undefined);
+  if (other !== undefined)
+    throw runtimeError('conflicting_options', { operation: 'startQuorate', argument: backend.kind, other });
+  if (typeof namespace !== 'string' || !NAMESPACE.test(namespace))
+    throw invalidArgument(
+      'startQuorate',
+      'namespace',
+      'up to 100 letters, digits and the characters _ . : -',
+      namespace,
+    );
+  const external = { backend, namespace, hasCookie: cookie !== undefined };
+  return {
+    node: { ...(await addressOf(options)), cookie: cookie ?? randomCookie() },
+    store: { external, leaseMs: readLeaseMs('startQuorate', options.leaseMs ?? LEASE_MS[backend.kind]) },
+    finder: null,
+    warnings: [],
+    hasRandomPort: name === undefined && !listen?.port,
+  };
+}
+
+/** The errors do not show the URLs, which may contain passwords. */
+function backendOf({ postgres, redis }: QuorateOptions): BackendSettings {
+  const isUrl = (url: unknown, scheme: RegExp): url is string => typeof url === 'string' && scheme.test(url);
+  if (postgres !== undefined) {
+    if (isUrl(postgres, /^postgres(?:ql)?:\/\//)) return { kind: 'postgres', url: postgres };
+    throw externalError('invalid_backend_url', {
+      argument: 'postgres',
+      expected: 'a URL such as postgres://user:password@host/database',
+    });
+  }
+  if (
+    Array.isArray(redis) &&
+    redis.length > 0 &&
+    redis.every((url) => isUrl(url, /^rediss?:\/\//) && URL.canParse(url))
+  )
+    return { kind: 'redis', urls: [...redis] };
+  throw externalError('invalid_backend_url', {
+    argument: 'redis',
+    expected: 'an array of URLs such as redis://host:6379',
+  });
+}
+
+/** Without `listen`, only instances on this machine can link to the node. */
+async function addressOf({ name, listen }: QuorateOptions): Promise<NodeOptions & { name: string }> {
+  if (listen === undefined) {
+    if (name === undefined) return { name: await uniqueName('127.0.0.1', 0, machineTag()) };
+    if (isLoopback(hostOf(name))) return { name };
+    throw runtimeError('option_requires', {
+      operation: 'startQuorate',
+      argument: `the name ${name}`,
+      requires: 'listen',
+    });
+  }
+  const { host = '0.0.0.0', port } = Object(listen) as NonNullable<typeof listen>;
+  const advertised = EVERYWHERE.includes(host) ? ownAddress(host === '::' ? 'IPv6' : 'IPv4') : host;
+  const tag = isLoopback(advertised) ? machineTag() : undefined;
+  const named = name ?? (await uniqueName(advertised, port, tag));
+  return { name: named, listen: port ? { ...listen, host } : { host } };
+}
+
+function ownAddress(family: 'IPv4' | 'IPv6'): string {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const routable = all.filter(
+    ({ internal, scopeid, address }) => !internal && !scopeid && !address.startsWith('169.254.'),
+  );
+  return (routable.find((one) => one.family === family) ?? routable[0])?.address ?? '127.0.0.1';
+}
