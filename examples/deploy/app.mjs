@@ -1,5 +1,5 @@
 // One instance of a service. Everything that differs between machines comes from the environment.
-// At SIGTERM the node hands over, and then the program ends.
+// On SIGTERM the node shuts down gracefully, and then the application exits.
 import { startQuorate, withLock } from 'quorate';
 
 const quorate = await startQuorate({ health: { port: Number(process.env.HEALTH_PORT ?? 8080) } });

@@ -1,4 +1,4 @@
-# docker compose up; a new version: docker compose up --no-deps app1, then app2, then app3, each when it is healthy.
+# Start with docker compose up. To deploy, run docker compose up --no-deps app1, wait until it is healthy, and so on.
 x-app: &app
   build: .
   command: node app.mjs
@@ -9,24 +9,15 @@ x-app: &app
     test: [CMD, node, -e, "fetch('http://127.0.0.1:8080/ready').then((r) => process.exit(r.ok ? 0 : 1))"]
     interval: 5s
     start_period: 60s
-x-environment: &environment
-  QUORATE_COOKIE_FILE: /run/secrets/cookie
-  QUORATE_PEERS: n1@app1,n2@app2,n3@app3
-  QUORATE_DATA_DIR: /state
+  environment:
+    QUORATE_PEERS: app1:4370,app2:4370,app3:4370
+    QUORATE_COOKIE_FILE: /run/secrets/cookie
+    QUORATE_DATA_DIR: /state
 
 services:
-  app1:
-    <<: *app
-    environment: { <<: *environment, QUORATE_NAME: n1@app1 }
-    volumes: ['state1:/state']
-  app2:
-    <<: *app
-    environment: { <<: *environment, QUORATE_NAME: n2@app2 }
-    volumes: ['state2:/state']
-  app3:
-    <<: *app
-    environment: { <<: *environment, QUORATE_NAME: n3@app3 }
-    volumes: ['state3:/state']
+  app1: { <<: *app, volumes: ['state1:/state'] }
+  app2: { <<: *app, volumes: ['state2:/state'] }
+  app3: { <<: *app, volumes: ['state3:/state'] }
 
 volumes: { state1, state2, state3 }
 secrets:

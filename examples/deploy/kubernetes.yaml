@@ -5,7 +5,7 @@ metadata:
   name: app
 spec:
   clusterIP: None
-  # pods have to find each other before any of them is ready
+  # The pods must find each other before any of them is ready.
   publishNotReadyAddresses: true
   selector: { app: app }
   ports: [{ name: health, port: 8080 }]
@@ -25,7 +25,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: app
-  # one by one the first would wait for the second, which is not started before the first is ready
+  # The first pod cannot become ready alone, so the others must not wait for it.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: app } }
   template:
@@ -37,14 +37,12 @@ spec:
           image: app:1
           command: [node, app.mjs]
           env:
-            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: QUORATE_NAME, value: n@$(POD).app }
-            - { name: QUORATE_PEERS, value: 'n@app-0.app,n@app-1.app,n@app-2.app' }
+            - { name: QUORATE_PEERS, value: 'dns:app' }
             - { name: QUORATE_COOKIE, valueFrom: { secretKeyRef: { name: quorate, key: cookie } } }
             - { name: QUORATE_DATA_DIR, value: /state }
           startupProbe: { httpGet: { path: /started, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           readinessProbe: { httpGet: { path: /ready, port: 8080 }, periodSeconds: 2 }
-          # never about the quorum: who restarts all pods for a missing quorum empties the store
+          # /live does not depend on the quorum, because a restart cannot bring a quorum back.
           livenessProbe: { httpGet: { path: /live, port: 8080 }, periodSeconds: 10, timeoutSeconds: 5 }
           volumeMounts: [{ name: state, mountPath: /state }]
   volumeClaimTemplates:

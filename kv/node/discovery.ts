@@ -1,5 +1,5 @@
 /** Looks up the peers of a node repeatedly, so that nodes which start later or change their address are found too. */
-import { lookup, resolve4, resolve6, resolveSrv } from 'node:dns/promises';
+import dns from 'node:dns/promises';
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import type { Env, Self } from '../../runtime/index.ts';
 import { addressInName, hostOf, invalidArgument, nameOfAddress, stringOf } from '../../runtime/internal.ts';
@@ -32,10 +32,10 @@ const AGAIN_MS = 2000;
 const ANSWER_MS = 60_000;
 
 const systemResolvers: Resolvers = {
-  addressesOf: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
-  targetsOf: (service) => resolveSrv(service),
+  addressesOf: async (host) => (await dns.lookup(host, { all: true })).map(({ address }) => address),
+  targetsOf: (service) => dns.resolveSrv(service),
   addressesOfTarget: async (target) =>
-    (await Promise.all([resolve4(target).catch(() => []), resolve6(target).catch(() => [])])).flat(),
+    (await Promise.all([dns.resolve4(target).catch(() => []), dns.resolve6(target).catch(() => [])])).flat(),
 };
 
 export function isDiscovery(peers: readonly string[] | Discovery | undefined): peers is Discovery {

@@ -42,7 +42,7 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptio
   /** Keeps applications apart that share a Postgres database or Redis servers. Default: `'default'`. */
   readonly namespace?: string;
   /**
-   * Selects Paxos mode, which also needs `cookie`. It is either the list of initial members, the same on all nodes, or a
+   * Selects Paxos mode, which also needs `cookie`. It is the list of initial members, the same on all nodes, or a
    * lookup that finds all nodes. An entry is `host:port` or a node name. The default port is `listen.port`, or 4370.
    * Without `name`, the node finds its own entry. A node that is not in the list only joins.
    */

@@ -1,7 +1,7 @@
 /** What a deployment mode derives from the options of `startQuorate`. */
 import { createServer, type AddressInfo } from 'node:net';
 import type { NodeOptions } from '../../../runtime/index.ts';
-import { nameOfAddress, realEnv } from '../../../runtime/internal.ts';
+import { nameOfAddress, realEnv, type Address } from '../../../runtime/internal.ts';
 import { randomId } from '../../server/random-id.ts';
 import type { StoreOptions } from '../cluster-tree.ts';
 import type { Finder } from '../discovery.ts';
@@ -24,14 +24,15 @@ export interface Deployment {
 /** A name that no other node has had. It contains `port`, or else a port that is free at this moment. */
 export async function uniqueName(host: string, port = 0, machineTag?: string): Promise<string> {
   const id = (machineTag === undefined ? '' : `${machineTag}_`) + randomId(realEnv, 4);
-  return nameOfAddress({ host, port: port || (await freePort()) }, id);
+  return nameOfAddress({ host, port: port || (await probePort({ host: '127.0.0.1', port: 0 })) }, id);
 }
 
-function freePort(): Promise<number> {
+/** Listens briefly and resolves to the port. Rejects if the port is in use. */
+export function probePort(address: Address): Promise<number> {
   return new Promise((resolve, reject) => {
     // Without `exclusive`, all workers of node:cluster would be given the same port.
     const server = createServer().once('error', reject);
-    server.listen({ host: '127.0.0.1', port: 0, exclusive: true }, () => {
+    server.listen({ ...address, exclusive: true }, () => {
       const { port } = server.address() as AddressInfo;
       server.close(() => resolve(port));
     });

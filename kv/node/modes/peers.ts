@@ -8,7 +8,7 @@ import { readLeaseMs } from '../coordination.ts';
 import { finderOf, isDiscovery, portOfLookup, type Finder } from '../discovery.ts';
 import { nodeError } from '../error-messages.ts';
 import { nodeStorage, type QuorateOptions } from '../quorate-options.ts';
-import type { Deployment } from './deployment.ts';
+import { probePort, type Deployment } from './deployment.ts';
 import { ownNames } from './own-name.ts';
 
 type Naming = { readonly [Name in 'name' | 'peers' | 'listen']?: QuorateOptions[Name] | undefined };
@@ -25,7 +25,20 @@ export async function planPeers(options: QuorateOptions): Promise<Deployment> {
 /** The node takes the first of these names that is free. Rejects with `badarg`. */
 export async function possibleNames({ name, peers, listen = {} }: Naming): Promise<string[]> {
   if (name !== undefined) return [peerName(name) ?? name];
-  return ownNames({ peers: readPeers({ peers, listen }), listen, port: listen.port || portOfLookup(peers) });
+  const names = await ownNames({
+    peers: readPeers({ peers, listen }),
+    listen,
+    port: listen.port || portOfLookup(peers),
+  });
+  if (names.length === 1) return names;
+  // A node that finds its port in use waits 5 s for the previous owner to exit, so a free port is tried first.
+  for (const first of names) if (await seemsFree(first)) return [first, ...names.filter((other) => other !== first)];
+  return names;
+}
+
+async function seemsFree(name: string): Promise<boolean> {
+  const address = addressInName(name);
+  return address === null || (await probePort(address).catch(() => null)) !== null;
 }
 
 /** The node names in a list, or the function that looks them up. An entry without a port has that of this node. */

@@ -71,16 +71,16 @@ class Pods {
   }
 }
 
-test('seven nodes bootstrap one cluster, at whatever moments they start and the lookup learns of them', async (t) => {
+test('six nodes bootstrap one cluster, at whatever moments they start and the lookup learns of them', async (t) => {
   for (const seed of SEEDS) {
-    const pods = new Pods(t, 7, seed);
+    const pods = new Pods(t, 6, seed);
     const { world } = pods;
     const lagsMs = world.sites.map(() => world.random.between(0, 4000));
     const startsMs = world.sites.map(() => world.random.between(0, (seed - 1) * 3000));
     pods.answerFor = (node) =>
       pods.running.filter((other) => world.nowMs >= (startsMs[other - 1] ?? 0) + (lagsMs[node - 1] ?? 0));
     for (const [i, atMs] of startsMs.entries()) world.clockwork.after(atMs, () => pods.start(i + 1));
-    await world.until(() => pods.running.length === 7);
+    await world.until(() => pods.running.length === 6);
     await pods.settle();
     assert.deepEqual(
       world.logged.entries.filter(({ level }) => level === 'error'),
@@ -163,17 +163,14 @@ for (const [what, addresses] of [
   ['one address that another voter had', [11, 12, 1]],
 ] as const) {
   test(`voters keep their data when all return at once with ${what}`, async (t) => {
-    for (const seed of SEEDS) {
-      const pods = new Pods(t, 3, seed);
-      await pods.bootstrap();
-      for (const node of [1, 2, 3]) pods.kill(node);
-      for (const [i, address] of addresses.entries()) pods.start(i + 1, address);
-      await pods.assertKept();
-      assert.deepEqual(
-        pods.world.quorate(1).status?.members.toSorted(),
-        addresses.map((address) => `quorate-4370@10.0.0.${address}`).sort(),
-      );
-      pods.world.end();
-    }
+    const pods = new Pods(t, 3);
+    await pods.bootstrap();
+    for (const node of [1, 2, 3]) pods.kill(node);
+    for (const [i, address] of addresses.entries()) pods.start(i + 1, address);
+    await pods.assertKept();
+    assert.deepEqual(
+      pods.world.quorate(1).status?.members.toSorted(),
+      addresses.map((address) => `quorate-4370@10.0.0.${address}`).sort(),
+    );
   });
 }

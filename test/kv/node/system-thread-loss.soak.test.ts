@@ -297,7 +297,9 @@ test('who is no node of ours gets no proof from the new thread under a name that
 
 test('nodes that were looked up are dialled by the new thread too', async (t) => {
   const name = 'found@127.0.0.1';
-  const a = await start(t, { peers: () => [name] });
+  const peers = [ALONE.name as string];
+  const a = await start(t, { peers: () => peers });
+  peers.push(name);
   await loseThread(a);
   const found = await LocalNode.start({ ...NODE, name, threads: 0 });
   t.after(() => found.stop());

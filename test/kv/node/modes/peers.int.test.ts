@@ -1,11 +1,13 @@
 /** Paxos mode with `host:port` entries on one machine, from the library and from the command. */
 import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import dns from 'node:dns';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { startQuorate } from '../../../../kv/index.ts';
+import { startQuorate, type Quorate } from '../../../../kv/index.ts';
 import { Journal, PROGRAM } from '../../../deployments/journal.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { badarg } from '../../../kit/errors.ts';
@@ -40,12 +42,38 @@ test('three instances with the same settings start at once on one machine, and t
   const joiner = ['node', '--peers', peers.join(), '--port', String(await freePort())];
   assert.match(await succeed([...joiner, '--wait', '60000', '--eval', "await kv.get('count') > 0"], common), /^true$/m);
 
-  const fourth = run([PROGRAM], withPeers);
-  assert.equal(await fourth.ended(), 1);
-  assert.match(fourth.output(), /port_in_use/);
   for (const instance of instances) instance.kill();
   await Promise.all(instances.map((instance) => instance.ended()));
   journal.assertCorrect(3);
+});
+
+/** Answers SRV questions with one target per port, A questions with 127.0.0.1, and others with nothing (RFC 1035). */
+function dnsReply(query: Buffer, ports: readonly number[]): Buffer {
+  const word = (value: number): number[] => [value >> 8, value & 255];
+  const question = query.subarray(12, query.indexOf(0, 12) + 5);
+  const type = question.readUInt16BE(question.length - 4);
+  const targets = ports.map((port) => [0, 0, 0, 0, ...word(port), ...Buffer.from('\x03pod\x04test\0')]);
+  const records = type === 33 ? targets : type === 1 ? [[127, 0, 0, 1]] : [];
+  const answers = records.flatMap((data) => [0xc0, 12, ...word(type), 0, 1, 0, 0, 0, 0, ...word(data.length), ...data]);
+  const header = [...query.subarray(0, 2), 0x81, 0x80, 0, 1, ...word(records.length), 0, 0, 0, 0];
+  return Buffer.from([...header, ...question, ...answers]);
+}
+
+test('nodes without names bootstrap a cluster from an SRV record', async (t) => {
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const server = createSocket('udp4', (query, from) => server.send(dnsReply(query, ports), from.port, from.address));
+  await once(server.bind(0, '127.0.0.1'), 'listening');
+  dns.setServers([`127.0.0.1:${server.address().port}`]);
+  const nodes: Quorate[] = [];
+  t.after(async () => {
+    await Promise.all(nodes.map((node) => node.stop()));
+    server.close();
+  });
+  const directory = temporaryDirectory(t);
+  const options = { peers: 'srv:_quorate._tcp.app.test', cookie: 'secret', threads: 0, logger: false } as const;
+  for (const port of ports) nodes.push(await startQuorate({ ...options, dataDir: join(directory, `${port}`) }));
+  await Promise.all(nodes.map((node) => node.ready()));
+  assert.deepEqual(nodes[0]?.status?.members.toSorted(), ports.map((port) => `quorate-${port}@127.0.0.1`).sort());
 });
 
 test('peers without a cookie is refused', async () => {

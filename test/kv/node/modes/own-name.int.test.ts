@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { peerNames } from '../../../../kv/membership/peer-names.ts';
 import { ownNames, type Host } from '../../../../kv/node/modes/own-name.ts';
 import { possibleNames } from '../../../../kv/node/modes/peers.ts';
 import { badarg } from '../../../kit/errors.ts';
+import { freePort } from '../../../kit/ports.ts';
 
 const UNKNOWN = badarg({ condition: 'own_name_unknown' });
 const list = (...entries: string[]): string[] => peerNames(entries, 4370);
@@ -43,11 +46,19 @@ test('a node takes the entry whose host resolves to an address of its machine', 
 
 test('listen selects among the entries of one machine, and a port outside of the list joins', async () => {
   const peers = ['127.0.0.1:7000', '127.0.0.1:7001', '127.0.0.2:7001'];
-  assert.deepEqual(await possibleNames({ peers }), list(...peers));
   assert.deepEqual(await possibleNames({ peers, listen: { port: 7000 } }), list('127.0.0.1:7000'));
   assert.deepEqual(await possibleNames({ peers, listen: { host: '127.0.0.2' } }), list('127.0.0.2:7001'));
   assert.deepEqual(await possibleNames({ peers, listen: { port: 7009 } }), list('127.0.0.1:7009'));
   assert.deepEqual(await possibleNames({ peers, name: 'db1:7000' }), list('db1:7000'));
+});
+
+test('of several entries on its machine, a node tries a free port first', async (t) => {
+  const [busy, free] = [await freePort(), await freePort()];
+  const server = createServer().listen(busy, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const peers = [`127.0.0.1:${busy}`, `127.0.0.1:${free}`];
+  assert.deepEqual(await possibleNames({ peers }), list(...peers.toReversed()));
 });
 
 test('a node that is not among the peers takes the address that routes to them, and their port', async () => {
