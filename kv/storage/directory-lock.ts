@@ -6,7 +6,10 @@
  * A contender publishes its own socket and then looks for others, so of two concurrent contenders at least one sees the
  * other. A socket is renamed to its public name only when it is listening, and names are never reused. A socket that
  * refuses connections is therefore permanently dead, and can be removed.
+ *
+ * On Windows, a socket cannot be a file. There the holder listens on a named pipe, and an empty file stands in for it.
  */
+import { createHash } from 'node:crypto';
 import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -104,9 +107,10 @@ async function publishSocket(directory: string, holder: string | undefined): Pro
   const { server, close } = createLockServer(holder);
   // Binding is synchronous. On a disk that hangs, this write blocks the I/O thread first, so the caller can time out.
   await remove(join(directory, `new-${id}`));
-  await atAddress(directory, `new-${id}`, (address) => listen(server, address));
+  await atAddress(directory, isWindows() ? name : `new-${id}`, (address) => listen(server, address));
   try {
-    await io.rename(join(directory, `new-${id}`), join(directory, name));
+    if (isWindows()) await (await io.open(join(directory, name), 'wx')).close();
+    else await io.rename(join(directory, `new-${id}`), join(directory, name));
   } catch (error) {
     server.close();
     throw error;
@@ -169,7 +173,8 @@ function isListening(path: string): Promise<boolean> {
       resolve(true);
     });
     socket.once('error', (error) => {
-      if (hasCode(error, 'ECONNREFUSED')) resolve(false);
+      // A named pipe disappears with its holder.
+      if (hasCode(error, 'ECONNREFUSED') || (isWindows() && hasCode(error, 'ENOENT'))) resolve(false);
       // The holder is too busy to accept, or is just exiting. The next attempt probes it again.
       else if (hasCode(error, 'EAGAIN') || hasCode(error, 'ECONNRESET')) resolve(true);
       else reject(error);
@@ -179,6 +184,7 @@ function isListening(path: string): Promise<boolean> {
 
 /** A path that is too long for a socket is reached through /proc on Linux, and through a symlink elsewhere. */
 async function atAddress<T>(directory: string, name: string, use: (address: string) => Promise<T>): Promise<T> {
+  if (isWindows()) return use(await pipeOf(directory, name));
   const path = join(directory, name);
   if (Buffer.byteLength(path) <= ADDRESS_MAX) return use(path);
   if (process.platform !== 'linux') return byLink(directory, (link) => use(join(link, name)));
@@ -199,4 +205,14 @@ async function byLink<T>(directory: string, use: (link: string) => Promise<T>): 
   } finally {
     await rm(own, { recursive: true }).catch(() => undefined);
   }
+}
+
+/** The name depends on the real path, so that a copy of a locked directory is not locked too. */
+async function pipeOf(directory: string, name: string): Promise<string> {
+  const hash = createHash('sha256').update(await realpath(directory));
+  return `\\\\.\\pipe\\quorate-${hash.digest('hex').slice(0, 16)}-${name}`;
+}
+
+function isWindows(): boolean {
+  return process.platform === 'win32';
 }

@@ -1,6 +1,7 @@
 /** `npm run example`: the list of examples, as their README has it. `npm run example -- NAME` runs one. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { repositoryRoot } from './repository.ts';
 
 const readme = readFileSync(join(repositoryRoot, 'examples', 'README.md'), 'utf8');
@@ -22,7 +23,7 @@ if (name === undefined) {
 } else if (chosen !== undefined) {
   const program = join(repositoryRoot, 'dist', 'examples', chosen.program);
   process.argv = [process.execPath, program, ...more];
-  await import(program);
+  await import(pathToFileURL(program).href);
 } else {
   console.error(`there is no example ${name}; there are ${rows.map((row) => row.name).join(', ')}`);
   process.exitCode = 2;
