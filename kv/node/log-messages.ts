@@ -32,6 +32,7 @@ export interface NodeLogFields extends ClusterLogFields, StoreFailureFields {
   store_thread_killed: Blocked;
   handoff_skipped: object;
   handoff_interrupted: object;
+  shutdown_skipped: object;
   discovery_failed: { detail: string };
   unknown_variable: { variable: string; suggestion: string };
   cookie_has_whitespace: object;
@@ -105,6 +106,10 @@ export const NODE_LOG: LogTable<NodeLogFields> = {
   handoff_interrupted: error(
     () =>
       'The application is exiting during the handoff, which the cluster treats as a crash. Await stop() before process.exit().',
+  ),
+  shutdown_skipped: warn(
+    () =>
+      'The application is exiting after a signal without a graceful shutdown, which the cluster treats as a crash. Await stop() before process.exit(). With Next.js, set NEXT_MANUAL_SIG_HANDLE=true.',
   ),
   discovery_failed: error((f) => `Node discovery failed (${f.detail}). The node keeps retrying.`),
   unknown_variable: warn((f) => `Unknown environment variable ${f.variable}. Did you mean ${f.suggestion}?`),

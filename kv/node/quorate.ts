@@ -28,6 +28,7 @@ import {
   tellListeners,
   writeLog,
 } from '../../runtime/internal.ts';
+import { holdErrors } from '../../supervisors/application/shutdown.ts';
 import { leaveWaiting } from '../coordination/locks/acquire.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import type { ClusterStatus } from '../membership/status.ts';
@@ -59,7 +60,7 @@ import {
 } from './quorate-options.ts';
 import { whenReady, type Ready } from './ready.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forget, forgetAfter, guardStop, stopAtEnd } from './signals.ts';
+import { endOnSignals, forget, forgetAfter, onExit, stopAtEnd } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
 import { StoreKeeper } from './store-keeper.ts';
@@ -233,6 +234,7 @@ class RunningQuorate implements Quorate {
     this.#finder = finder;
     node.afterStop(() => probes?.close());
     node.afterStop(() => forget(this));
+    if (env === undefined) node.afterStop(onExit((signalled) => this.#stopping.reportExit(this.#log, signalled)));
     // The application may stop only the node. This is not awaited, because `stop` itself waits for the node.
     node.afterStop(() => void this.stop().catch(() => undefined));
     this.#events.on('status', (status) => {
@@ -374,8 +376,8 @@ class RunningQuorate implements Quorate {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
     if (this.#stopped !== null) return this.#stopped;
-    const onExit = (): void => this.#stopping.tellCutShort(this.#log);
-    const stopped = this.#env === undefined ? guardStop(this.#stop(), onExit) : this.#stop();
+    // An uncaught error must not cut the shutdown short.
+    const stopped = this.#env === undefined ? this.#stop().finally(holdErrors()) : this.#stop();
     return (this.#stopped = forgetAfter(this, stopped));
   }
 

@@ -4,12 +4,15 @@
  */
 import { constants } from 'node:os';
 import { isMainThread } from 'node:worker_threads';
-import { afterEcho, holdErrors, lastStops, outlive, type Stoppable } from '../../supervisors/application/shutdown.ts';
+import { afterEcho, lastStops, outlive, type Stoppable } from '../../supervisors/application/shutdown.ts';
+
+type ExitListener = (isAfterSignal: boolean) => void;
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** Of a container: the system drops the signals that it does not listen for. */
 const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
+const exitListeners: Set<ExitListener> = new Set();
 let hasSignalCome = false;
 
 /** Before an `Application` ends the program, and before a signal does if it `takesSignals`. Until `forget`. */
@@ -68,14 +71,17 @@ function onSignal(signal: NodeJS.Signals): void {
   });
 }
 
-/** No error that nobody catches cuts the stop short. Against `process.exit` nothing helps: `onExit` can say so. */
-export function guardStop(stopped: Promise<void>, onExit: () => void): Promise<void> {
-  const release = holdErrors();
-  process.on('exit', onExit);
-  return stopped.finally(() => {
-    process.off('exit', onExit);
-    release();
-  });
+/** Nothing can delay `process.exit`, but a node can report it. Returns a function that removes the listener. */
+export function onExit(listener: ExitListener): () => void {
+  if (exitListeners.size === 0) process.on('exit', tellExitListeners);
+  exitListeners.add(listener);
+  return () => {
+    if (exitListeners.delete(listener) && exitListeners.size === 0) process.off('exit', tellExitListeners);
+  };
+}
+
+function tellExitListeners(): void {
+  for (const listener of exitListeners) listener(hasSignalCome);
 }
 
 /** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */

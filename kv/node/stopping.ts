@@ -19,10 +19,11 @@ export class Stopping {
     this.#controller.abort();
   }
 
-  /** The program exits before the stop is over. A node without others has nothing to hand over. */
-  tellCutShort(log: Log): void {
-    if (this.#node.isStopping || this.#node.nodes().length === 0) return;
-    log({ code: 'handoff_interrupted' });
+  /** The OS process exits while the node runs. A script that calls `process.exit` on its own is not reported. */
+  reportExit(log: Log, isAfterSignal: boolean): void {
+    if (this.#node.isStopping) return;
+    if (this.#controller.signal.aborted && this.#node.nodes().length > 0) log({ code: 'handoff_interrupted' });
+    else if (isAfterSignal) log({ code: 'shutdown_skipped' });
   }
 
   /** What is asked for, or `stopped` when the node is stopped before it is there. */

@@ -191,6 +191,7 @@ const NODE: Samples<NodeLogFields> = {
   store_thread_killed: [blocked],
   handoff_skipped: [{}],
   handoff_interrupted: [{}],
+  shutdown_skipped: [{}],
   discovery_failed: [detail],
   unknown_variable: [{ variable: 'QUORATE_COOKY', suggestion: 'QUORATE_COOKIE' }],
   cookie_has_whitespace: [{}],

@@ -151,6 +151,24 @@ test('an exit during the stop of a node that has others is logged', async (t) =>
   assert.match((await end(t, exits)).join(), /^0,.*handoff_interrupted/s);
 });
 
+const LOGS = `quorate.on('log', (level, _text, { code }) => level === 'warn' && console.log(code));`;
+
+for (const handler of ['process.exit(0)', 'setImmediate(() => process.exit(0))', '(quorate.stop(), process.exit(0))'])
+  test(`an exit after a signal without a graceful shutdown is logged: ${handler}`, async (t) => {
+    assert.deepEqual(await end(t, `${LOGS} process.on('SIGTERM', () => ${handler});`), [
+      0,
+      'works\nshutdown_skipped\n',
+    ]);
+  });
+
+test('an exit after a graceful shutdown is not logged, and neither is an exit without a signal', async (t) => {
+  const stops = `${LOGS} process.on('SIGTERM', () => quorate.stop().then(() => process.exit(0)));`;
+  assert.deepEqual(await end(t, stops), [0, 'works\nis told\n']);
+  const args = ['--input-type=module', '--eval', program(await freePort(), `${LOGS} process.exit(0);`)];
+  const script = startProgram(t, process.execPath, args);
+  assert.deepEqual([await script.ended(), script.output()], [0, '']);
+});
+
 const application = (spec: string, options = ''): string => `
   const { Application } = await import('${new URL('../../../supervisors/index.js', import.meta.url).href}');
   await Application.start([{ name: 'tree', children: [], ${spec} }], { logger: false, ${options} });`;
