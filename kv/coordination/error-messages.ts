@@ -75,6 +75,7 @@ export const COORDINATION_ERRORS = {
   cron_outcome_lost: ['unknown', 'cron.run: <name> was removed, or its history no longer contains this run.'],
   cron_timed_out: ['timeout', 'The job took longer than <timeoutMs> ms.'],
   cron_run_replaced: ['aborted', 'The next tick has replaced this run.'],
+  tick_claim_timed_out: ['timeout', 'Skipped a tick of <name>, because there was no quorum for <timeoutMs> ms.'],
   once_timed_out: ['timeout', 'once: timed out waiting for <name>. Another caller runs it, or there is no quorum.'],
   once_aborted: ['aborted', 'once: the wait for <name> was aborted.'],
   once_result_unstorable: [

@@ -16,6 +16,17 @@ import { repositoryRoot } from '../tooling/repository.ts';
 
 const PROGRAM_TIMEOUT_MS = 60_000;
 const TYPESCRIPT_FILE = 'app.mts';
+/** A block may import these packages. */
+const FRAMEWORKS = ['@nestjs', 'fastify', 'node-cron'];
+const COMPILER_OPTIONS = {
+  noEmit: true,
+  strict: true,
+  skipLibCheck: true,
+  experimentalDecorators: true,
+  module: 'nodenext',
+  target: 'es2022',
+  types: ['node'],
+};
 
 export interface Block {
   readonly language: string;
@@ -80,10 +91,12 @@ export async function withProgram<T>(
   try {
     mkdirSync(join(folder, 'node_modules'));
     symlinkSync(packageRoot, join(folder, 'node_modules', 'quorate'));
-    for (const name of isTypeScript ? [...packages, 'tsx', '@types'] : packages)
+    const frameworks = FRAMEWORKS.filter((name) => code.includes(`from '${name}`));
+    for (const name of [...packages, ...frameworks, ...(isTypeScript ? ['tsx', '@types'] : [])])
       symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name));
     const file = isTypeScript ? TYPESCRIPT_FILE : 'app.mjs';
     writeFileSync(join(folder, file), code);
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS }));
     const own = {
       NODE_TEST_CONTEXT: undefined,
       XDG_STATE_HOME: join(folder, 'state'),
@@ -115,9 +128,7 @@ export function runProgram(
 export function findTypeErrors(code: string): Promise<string[]> {
   return withProgram({ language: 'ts', code }, [], ({ cwd }) => {
     const compiler = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
-    const options = '--noEmit --strict --skipLibCheck --module nodenext --target es2022 --types node'.split(' ');
-    const args = [compiler, ...options, TYPESCRIPT_FILE];
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
+    const { status, stdout, stderr } = spawnSync(process.execPath, [compiler], { cwd, encoding: 'utf8' });
     return status === 0 ? [] : `${stdout}${stderr}`.trim().split('\n');
   });
 }

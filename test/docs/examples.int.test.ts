@@ -2,13 +2,16 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { hasElixir } from '../kit/elixir.ts';
 import { exampleProgram } from '../kit/package.ts';
+import { startProgram, type Program } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
 import { Machine, type RunningCommand } from '../kv/cli/command.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
@@ -156,10 +159,20 @@ test('drain: open requests are answered, and the count continues on another node
   await example.ended;
 });
 
+/** Starts an example that uses local mode several times. */
+function startInstances(context: TestContext, name: string, count: number): Program[] {
+  const env = { QUORATE_DATA_DIR: mkdtempSync(join(tmpdir(), 'quorate-example-')) };
+  const instances = Array.from({ length: count }, () =>
+    startProgram(context, process.execPath, [exampleProgram(name)], env),
+  );
+  // Hooks run in order, so the instances have exited by then.
+  context.after(() => rmSync(env.QUORATE_DATA_DIR, { recursive: true }));
+  return instances;
+}
+
 test('fastify: three instances sell ten apples in all, and say so when there are none', async (context) => {
-  const machine = await Machine.create(context);
-  const example = start(machine, 'fastify');
-  const urls = await addressesOf(example);
+  const instances = startInstances(context, 'fastify', 3);
+  const urls = await Promise.all(instances.map(async (one) => (await one.printed(/(http:\S+)\n/))[1] as string));
   const buy = async (url: string): Promise<string> => {
     const response = await fetch(url, { method: 'POST' });
     return `${response.status} ${await response.text()}`;
@@ -171,9 +184,30 @@ test('fastify: three instances sell ten apples in all, and say so when there are
     Array.from({ length: 10 }, (_, left) => `200 {"left":${left}}`),
   );
   assert.equal(answers.filter((answer) => /^409 .*"sold out"/.test(answer)).length, 2);
-  example.child.kill('SIGTERM');
-  await example.ended;
+  for (const instance of instances) {
+    instance.kill('SIGTERM');
+    assert.equal(await instance.ended(), 0, instance.output());
+  }
 });
+
+for (const name of ['node-cron', 'nestjs'])
+  test(`${name}: two instances run each tick once, and one continues when the other stops`, async (context) => {
+    const [first, second] = startInstances(context, name, 2) as [Program, Program];
+    const reports = (): string[] => (first.output() + second.output()).match(/^report at .*/gm) ?? [];
+    const moreReports = (count: number, before = reports().length): Promise<void> =>
+      until(() => reports().length >= before + count);
+    await Promise.all([first, second].map((instance) => instance.printed(/is running/)));
+    await moreReports(1);
+    const [startedMs, before] = [Date.now(), reports().length];
+    await moreReports(7);
+    // Nest does not show the tick of a run, so the runs are counted. Two may belong to ticks before the start.
+    const ticks = Math.floor(Date.now() / 1000) - Math.floor(startedMs / 1000);
+    assert.ok(reports().length - before <= ticks + 2, reports().join('\n'));
+    first.kill('SIGTERM');
+    assert.equal(await first.ended(), 'SIGTERM', first.output());
+    assert.doesNotMatch(first.output(), /shutdown_skipped|handoff_interrupted/);
+    await moreReports(1);
+  });
 
 test('elixir: each calls a server of the other', async (context) => {
   if (!hasElixir(context)) return;

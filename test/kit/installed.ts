@@ -4,10 +4,14 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import type { TestContext } from 'node:test';
 import { forNpm } from '../tooling/environment.ts';
 import { stagedPackage } from './package.ts';
 import { pack, stageRepository } from '../tooling/package-check.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
+
+/** Too large to be dependencies of this repository. */
+export const NEXT: readonly string[] = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
 
 export interface Installed {
   readonly folder: string;
@@ -49,4 +53,18 @@ export async function installPackage(
     symlinkSync(join(repositoryRoot, 'node_modules', tool), join(folder, 'node_modules', tool));
   }
   return { folder, tarball, write, remove: () => rmSync(folder, { recursive: true, force: true }) };
+}
+
+/** An application with more packages from npm. Without a network, the test is skipped, or fails in CI. */
+export async function installWith(t: TestContext, packages: readonly string[]): Promise<Installed | null> {
+  try {
+    const application = await installPackage([], packages);
+    t.after(application.remove);
+    return application;
+  } catch (error) {
+    const isOffline = /\b(?:ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ETIMEDOUT|ENOTCACHED)\b/.test(String(error));
+    if (!isOffline || process.env['CI'] === 'true') throw error;
+    t.skip(`cannot download ${packages.join(', ')}`);
+    return null;
+  }
 }

@@ -9,7 +9,7 @@
  */
 import { build } from 'esbuild';
 import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { rollup, type LogHandler, type OutputOptions, type Plugin } from 'rollup';
 import { dts } from 'rollup-plugin-dts';
@@ -27,6 +27,9 @@ const ENTRIES = [
   'kv/testing/index',
   'kv/roles/index',
   'runtime/erlang/index',
+  'kv/frameworks/fastify',
+  'kv/frameworks/nestjs',
+  'kv/frameworks/node-cron',
   'kv/cli',
 ];
 /** No module of the package names these. */
@@ -157,7 +160,7 @@ async function writeRequired(folder: string, entries: readonly string[]): Promis
       `${file}.d.cts`,
       readFileSync(`${file}.d.ts`, 'utf8').replace(/(?<= from '\..*\.)js(?=';$)/gm, 'cjs'),
     );
-    writeFileSync(`${file}.d.ts`, "export * from './index.cjs';\n");
+    writeFileSync(`${file}.d.ts`, `export * from './${basename(entry)}.cjs';\n`);
   }
 }
 
@@ -191,7 +194,7 @@ async function write(
 /** Bundles what is built into a folder that is made anew. */
 export async function bundlePackage(target: string): Promise<void> {
   const places = new Set(ENTRIES.map((entry) => `${entry}.js`));
-  const typed = ENTRIES.filter((entry) => entry.endsWith('/index'));
+  const typed = ENTRIES.filter((entry) => entry !== 'kv/cli');
   const fresh = `${target}.new`;
   rmSync(fresh, { recursive: true, force: true });
   await write('.js', [...ENTRIES, ...FOR_BUNDLERS], keepPlaces(places), { dir: fresh, sourcemap: true });

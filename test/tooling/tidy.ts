@@ -37,7 +37,7 @@ const FLOORS: Readonly<Record<string, string>> = {
   supervisors: 'start server registry state-machine supervisor task application',
   kv:
     'paxos server storage membership bucket operations watch roles keys backends coordination external ' +
-    'observe node backup otel testing paxtor.ts index.ts cli cli.ts',
+    'observe node backup otel testing paxtor.ts index.ts cli cli.ts frameworks',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(

@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test, type TestContext } from 'node:test';
-import { installPackage, type Installed } from '../../kit/installed.ts';
+import { installPackage, NEXT, type Installed } from '../../kit/installed.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
@@ -55,8 +55,6 @@ export async function GET() {
   return new Response('WORD ' + (await use()));
 }
 `;
-/** Too large to be dependencies of this repository. */
-const NEXT: readonly string[] = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
 const PNPM = 'pnpm@10';
 const DONE = /^held 1 threads 1\nstopped$/m;
 
