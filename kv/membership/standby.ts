@@ -6,7 +6,7 @@ import { tellTrouble } from '../server/cast.ts';
 import { pause } from '../server/waiting.ts';
 import { followHolder } from '../storage/directory-lock.ts';
 
-/** All waiting nodes learn at once that the lock is free. Contenders that see each other would all step back. */
+/** All waiting nodes learn at once that the lock is free. A random delay avoids most collisions. */
 const SPREAD_MS = 30;
 const RETRY_MS = 1000;
 

@@ -23,6 +23,9 @@ const SOCKET_NAME = /^lock-\d+-[\da-f]{16}$/;
 /** A killed process can take seconds to exit if it has a lot of memory or the machine is busy. */
 const TIMEOUT_MS = 4000;
 const RETRY_MS = 50;
+const CONTEND_MS = 10;
+/** The other socket may be that of the holder, which never steps back. */
+const CONTEND_POLLS = 30;
 /** The longest socket path that works on every platform. */
 const ADDRESS_MAX = 100;
 
@@ -52,7 +55,7 @@ export async function lockDirectory(directory: string, holder?: string): Promise
     let other = await findOther(directory, null);
     if (other === null) {
       const lock = await publishSocket(directory, holder);
-      other = await findOther(directory, lock.name).catch(async (error: unknown) => {
+      other = await contend(directory, lock.name).catch(async (error: unknown) => {
         await lock.release();
         throw error;
       });
@@ -63,6 +66,22 @@ export async function lockDirectory(directory: string, holder?: string): Promise
     // The delay is random, so that two contenders that saw each other do not collide again.
     await sleep(realEnv, RETRY_MS * (0.5 + realEnv.random()));
   }
+}
+
+/**
+ * Resolves to the socket that keeps `own` from being the lock, or null. Of contenders that see each other, the one with
+ * the lowest name waits for the others to step back. If all stepped back, a busy machine could keep them colliding.
+ */
+async function contend(directory: string, own: string): Promise<string | null> {
+  for (let poll = 1; ; poll++) {
+    const other = await findOther(directory, own);
+    if (other === null || other < own || poll === CONTEND_POLLS) return other;
+    await sleep(realEnv, CONTEND_MS);
+  }
+}
+
+export async function isLocked(directory: string): Promise<boolean> {
+  return (await findOther(directory, null)) !== null;
 }
 
 /** Reports the name of the current holder, and resolves when the lock may be free or the signal aborts. */
@@ -78,7 +97,7 @@ export async function followHolder(
 
 function follow(address: string, onHolder: (name: string) => void, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const socket = connect(address).setEncoding('utf8').unref();
+    const socket = connect(address).setEncoding('utf8');
     const unlisten = onAbort(signal, () => socket.destroy());
     // The name is one short write, so it arrives in one piece.
     socket.once('data', onHolder).on('error', () => undefined);
@@ -148,9 +167,9 @@ function listen(server: Server, path: string): Promise<void> {
   });
 }
 
-/** Returns the name of a live socket other than `own`, and removes dead sockets. */
+/** Returns the lowest name of a live socket other than `own`, and removes dead sockets. */
 async function findOther(directory: string, own: string | null): Promise<string | null> {
-  for (const name of await io.readdir(directory)) {
+  for (const name of (await io.readdir(directory)).sort()) {
     if (!SOCKET_NAME.test(name) || name === own) continue;
     try {
       if (await atAddress(directory, name, isListening)) return name;

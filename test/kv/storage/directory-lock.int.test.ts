@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { DirectoryInUse, lockDirectory } from '../../../kv/storage/directory-lock.ts';
+import { DirectoryInUse, followHolder, lockDirectory } from '../../../kv/storage/directory-lock.ts';
 import { io } from '../../../runtime/io/io.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { createFifo } from '../../kit/fifo.ts';
@@ -38,6 +38,22 @@ test('one of many concurrent attempts gets the lock, and none leaves a file', as
   assert.equal(winners.length, 1);
   await winners[0]?.release();
   assert.deepEqual(await readdir(directory), []);
+});
+
+test('one of several simultaneous attempts that do not wait gets the lock, and its followers learn its name', async (t) => {
+  const directory = temporaryDirectory(t);
+  const names = ['a', 'b', 'c', 'd'];
+  const results = await Promise.allSettled(names.map((name) => lockDirectory(directory, name)));
+  const winners = results.flatMap((result, i) =>
+    result.status === 'fulfilled' ? { lock: result.value, name: names[i] } : [],
+  );
+  assert.equal(winners.length, 1);
+  const heard: string[] = [];
+  const following = followHolder(directory, (name) => heard.push(name), t.signal);
+  await until(() => heard.length > 0);
+  await winners[0]?.lock.release();
+  await following;
+  assert.deepEqual(heard, [winners[0]?.name]);
 });
 
 test('an attempt waits for a lock that is about to be released', async (t) => {
