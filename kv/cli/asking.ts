@@ -28,7 +28,7 @@ import { readCookieIn } from '../storage/cookie-file.ts';
 import type { AskedNode } from './commands.ts';
 import { givenCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
-import { dataDirectory, nodesIn } from './local-state.ts';
+import { dataDirectory, findApplicationDirectory, nodesIn } from './local-state.ts';
 import { tell } from './print.ts';
 
 const HOST = '127.0.0.1';
@@ -41,15 +41,18 @@ export interface Asking {
   readonly node: LocalNode;
   /** The node that answers. */
   readonly name: string;
+  /** The directory in which the node was found, unless it is the user's default. */
+  readonly dataDir: string | undefined;
   stop(): Promise<void>;
 }
 
 /** Rejects with `state` without a cookie, `wrongCookie`, `unreachable`. */
 export async function startAsking(asked: AskedNode): Promise<Asking> {
+  const dataDir = await directoryToAsk(asked);
   // This is lazy, because a user without a home directory can still pass the name and the cookie.
-  const localDirectory = (): string => dataDirectory(asked.dataDir);
+  const localDirectory = (): string => dataDirectory(dataDir);
   const cookie = givenCookie(asked) ?? (await readCookieIn(localDirectory()));
-  const names = await namesToAsk(asked);
+  const names = await namesToAsk(asked, dataDir);
   if (cookie === null) {
     if (names.length === 0) throw unreachable(names);
     const remedy = "Pass the cluster's cookie with QUORATE_COOKIE or --cookie-file, or its directory with --data-dir.";
@@ -88,7 +91,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
   try {
     const name = await findAnswering(node, names, () => hint);
     atPort = [name];
-    return { node, name, stop };
+    return { node, name, dataDir, stop };
   } catch (error) {
     await stop();
     throw error;
@@ -96,12 +99,18 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
 }
 
 /** A named directory never falls back to the default one, whose nodes may belong to another cluster. */
-async function namesToAsk(asked: AskedNode): Promise<string[]> {
+async function directoryToAsk({ name, dataDir }: AskedNode): Promise<string | undefined> {
+  const named = dataDir ?? readVariable('QUORATE_DATA_DIR', process.env);
+  if (named !== null) return named;
+  // Only a name that contains a port can be that of a process in local mode.
+  return name === undefined || addressInName(name) !== null ? findApplicationDirectory() : undefined;
+}
+
+async function namesToAsk(asked: AskedNode, directory: string | undefined): Promise<string[]> {
   const named = await namedNodes(asked);
   if (named !== null) return named;
-  const { dataDir } = asked;
-  const fromVariable = dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
-  const names = await nodesIn(dataDirectory(fromVariable ?? dataDir));
+  const names = await nodesIn(dataDirectory(directory));
+  const fromVariable = asked.dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
   if (fromVariable === null || names.length > 0) return names;
   throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
 }

@@ -2,7 +2,7 @@
  * A command that uses locks joins the cluster as a guest: a non-voting node that never becomes a voter. It talks to
  * all members, so its locks do not depend on the node that it contacted first.
  */
-import { hasCode, type LocalNode } from '../../runtime/index.ts';
+import { hasCode, type LocalNode, type Self } from '../../runtime/index.ts';
 import { hasLocks, startClusterRoot, stopClusterRoot } from '../node/cluster-tree.ts';
 import type { BucketSpec } from '../node/cluster-tree.ts';
 import { realEnv, runProcess, sleep } from '../../runtime/internal.ts';
@@ -11,6 +11,9 @@ import { LEASE_MS_DEFAULT } from '../coordination/leases/times.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { drainLocks } from '../node/coordination.ts';
 import { waitForBucket } from '../operations/wait-for-bucket.ts';
+import { castTo, CLUSTER } from '../server/cast.ts';
+import { pause } from '../server/waiting.ts';
+import { followHolder } from '../storage/directory-lock.ts';
 import { startAsking, statusAt, type Asking } from './asking.ts';
 import { CommandError } from './exit-codes.ts';
 import type { AskedNode } from './commands.ts';
@@ -21,8 +24,8 @@ const POLL_MS = 200;
 
 export interface Guest {
   readonly node: LocalNode;
-  /** The node that it contacted first. */
-  readonly by: string;
+  /** The node that it contacted first. In local mode, the current voter. */
+  readonly by: () => string;
   /** Releases its lease and leaves the cluster. */
   stop(): Promise<void>;
 }
@@ -39,7 +42,7 @@ export async function startGuest(
   const { node } = asking;
   try {
     const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
-    const { clusterSize, members } = await waitForBootstrap(asking, quorumMs);
+    const { clusterSize, members, isLocal = false } = await waitForBootstrap(asking, quorumMs);
     const options = {
       clusterSize,
       initialMembers: [],
@@ -48,6 +51,7 @@ export async function startGuest(
       mayBootstrap: false,
       replaceAfterMs: Infinity,
       takesAnySize: true,
+      isLocal,
     };
     const buckets = await bucketsOf(asking);
     // The exit of a guest must not expire its lease. The child of `quorate lock` may still be running, and so may the
@@ -55,10 +59,13 @@ export async function startGuest(
     const settings = { leaseMs: asked.leaseMs ?? LEASE_MS_DEFAULT, leavesChildren: true };
     const tree = { options, storage: 'memory' as const, buckets, ...settings };
     const root = await startClusterRoot(node, tree);
+    let by = asking.name;
+    const { dataDir } = asking;
+    if (isLocal && dataDir !== undefined) node.spawn((self) => followVoter(self, dataDir, (name) => (by = name)));
     if (hasLocks(tree)) await waitForLocks(node, quorumMs);
     return {
       node,
-      by: asking.name,
+      by: () => by,
       async stop() {
         if (hasLocks(tree)) await drainLocks(node.scheduler);
         await runProcess(node.scheduler, (self) => stopClusterRoot(self, root));
@@ -68,6 +75,18 @@ export async function startGuest(
   } catch (error) {
     await asking.stop();
     throw error;
+  }
+}
+
+/** A restarted application has only new names, and no node that could tell the guest about them. */
+async function followVoter(self: Self, dataDir: string, onVoter: (name: string) => void): Promise<void> {
+  const tell = (name: string): void => {
+    castTo(self, CLUSTER, { kind: 'discovered', names: [name], failure: null });
+    onVoter(name);
+  };
+  while (!self.signal.aborted) {
+    await followHolder(dataDir, tell, self.signal).catch(() => undefined);
+    await pause(realEnv, POLL_MS, self.signal);
   }
 }
 

@@ -5,8 +5,10 @@ import { unescape } from 'node:querystring';
 import { hasCode } from '../../runtime/index.ts';
 import { makeFolder } from '../../runtime/internal.ts';
 import { assertDataDir } from '../membership/options.ts';
+import { localDirectory } from '../node/modes/local-directory.ts';
 import { inspectDataDirectory } from '../storage/data-directory.ts';
 import { userDataDirectory } from '../storage/default-directory.ts';
+import { isLocked } from '../storage/directory-lock.ts';
 import { unusable } from '../storage/error-messages.ts';
 import { CommandError } from './exit-codes.ts';
 
@@ -18,6 +20,13 @@ export function dataDirectory(given: string | undefined): string {
   } catch (error) {
     throw new CommandError('state', (error as Error).message, error);
   }
+}
+
+/** The data directory of the application in the working directory, if it is running in local mode. */
+export async function findApplicationDirectory(): Promise<string | undefined> {
+  // The directory of a stopped application must not hide the nodes of `quorate node`.
+  const local = localDirectory(null);
+  return (await isLocked(local).catch(() => false)) ? local : undefined;
 }
 
 export function nodeDirectory(directory: string, nodeName: string): string {

@@ -37,7 +37,7 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
 
 /** The buckets that the observed node runs. */
 async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]> {
-  const figures = await new Collector(node.scheduler, name).ask<NodeFigures>(name, { kind: 'figures' });
+  const figures = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'figures' });
   if (figures.ok) return figures.value.buckets.map(({ bucket }) => ({ bucket }));
   const why = {
     stranger: 'it is starting, or runs an older version of quorate',

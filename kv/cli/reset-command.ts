@@ -1,6 +1,7 @@
 /** `quorate reset` deletes the keys and the cluster membership of stopped local nodes. */
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
+import { localDirectory } from '../node/modes/local-directory.ts';
 import { readVariable } from '../node/settings.ts';
 import {
   inspectDataDirectory,
@@ -17,10 +18,11 @@ type Selected = DirectoryContents & { readonly path: string };
 
 export async function runResetCommand(command: ResetCommand): Promise<number> {
   const named = command.dataDir ?? readVariable('QUORATE_DATA_DIR', process.env) ?? undefined;
-  const directory = dataDirectory(named);
+  const local = localDirectory(null);
+  const directory = dataDirectory(named ?? ((await nodeIn(local)) === null ? undefined : local));
   assertNotNodeName(directory);
   const selected = await select(directory);
-  // The default directory has the nodes of all of the user's projects.
+  // Keys are deleted only in a named directory. The user's default has the nodes of all projects.
   if (named === undefined) assertNoData(directory, selected);
   await resetDataDirectories(selected.map(({ path }) => path));
   const lines = selected.map(({ node, path }) => `Reset ${node ?? 'the node'} in ${path}.`);
@@ -55,9 +57,9 @@ function assertNotNodeName(directory: string): void {
 function assertNoData(directory: string, selected: readonly Selected[]): void {
   const stored = selected.find(({ hasData }) => hasData);
   if (stored === undefined) return;
+  const all = stored.path === directory ? '' : ` To reset all local nodes, run ${resetCommand(directory)}.`;
   throw new CommandError(
     'state',
-    `Nothing was deleted, because ${stored.path} may hold keys. To reset that node, run ${resetCommand(stored.path)}. ` +
-      `To reset all local nodes, run ${resetCommand(directory)}.`,
+    `Nothing was deleted, because ${stored.path} may hold keys. To reset that node, run ${resetCommand(stored.path)}.${all}`,
   );
 }

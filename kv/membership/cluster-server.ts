@@ -125,7 +125,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     );
     // Without other members there is nothing to serve from, and nothing to copy from.
     if (failure !== null && (replica.saved.config?.members.length ?? 1) === 1) throw failure;
-    this.#statusLog = new StatusLog(env.now(), isLocal);
+    this.#statusLog = new StatusLog(env.now());
     const settings = { ...options, leaseMs, buckets, mayBootstrap: options.mayBootstrap && own !== null };
     this.#state = createState(settings, replica.saved, env.systemTime(), this.#context());
     if (failure !== null) await this.#step(this.#trouble(failure));

@@ -8,21 +8,19 @@ export const STARTUP_MS = 5000;
 const PASSING_MS = 1000;
 
 export class StatusLog {
-  readonly #isLocal: boolean;
   #startupEndsMs: number;
   /** When each current condition is due to be logged; Infinity once it has been. */
   #dueAtMs: Map<string, number> = new Map();
   #logged: ClusterStatus | null = null;
   #passingSinceMs: number | null = null;
 
-  constructor(nowMs: number, isLocal = false) {
-    this.#isLocal = isLocal;
+  constructor(nowMs: number) {
     this.#startupEndsMs = nowMs + STARTUP_MS;
   }
 
   linesFor(status: ClusterStatus, nowMs: number): ClusterLogEvent[] {
     // In local mode every reload changes the voter. The gap is treated like a start, and is logged only if it lasts.
-    if (this.#isLocal && isAnswered(status)) this.#startupEndsMs = nowMs + STARTUP_MS;
+    if (status.isLocal && isAnswered(status)) this.#startupEndsMs = nowMs + STARTUP_MS;
     return [...this.#quorumLines(status, nowMs), ...this.#conditionLines(status, nowMs)];
   }
 
@@ -46,12 +44,12 @@ export class StatusLog {
     const mayPass = works ? !status.isSettled && changes.left.length === 0 : status.hasQuorum;
     this.#passingSinceMs = mayPass ? (this.#passingSinceMs ?? nowMs) : null;
     if (nowMs < (this.#passingSinceMs ?? -Infinity) + PASSING_MS && (worked || !works)) return [];
-    if (!works && (!worked || this.#isLocal) && nowMs < this.#startupEndsMs) return [];
+    if (!works && (!worked || status.isLocal) && nowMs < this.#startupEndsMs) return [];
     this.#logged = status;
     const { connected, clusterSize } = status;
     const hasSameCounts = before?.connected === connected && before.clusterSize === clusterSize;
     if (hasSameCounts && works === worked && Object.values(changes).flat().length === 0) return [];
-    if (this.#isLocal && works === worked && changes.promoted.length === 0) return [];
+    if (status.isLocal && works === worked && changes.promoted.length === 0) return [];
     const code = works === worked ? 'cluster_changed' : works ? 'quorum_reached' : 'quorum_lost';
     return [{ code, hasQuorum: works, connected, clusterSize, ...changes }];
   }

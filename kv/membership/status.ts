@@ -49,6 +49,8 @@ export interface ClusterStatus {
    */
   readonly backend?: BackendKind;
   readonly clusterSize: number;
+  /** Set in local mode. */
+  readonly isLocal?: true;
   /** The connected members, including this node. Before the bootstrap, the connected initial members. */
   readonly connected: number;
   /** Whether a quorum of members votes, or is about to. */
@@ -85,7 +87,8 @@ export function statusOf(state: State): ClusterStatus {
   const conditions = clusterConditions(state);
   if (roster !== null)
     for (const bucket of state.buckets.keys()) conditions.push(...bucketConditions(state, roster, bucket));
-  const common = { node: state.hard.name, conditions, waits: describeConditions(conditions) };
+  const mode = state.settings.isLocal ? ({ isLocal: true } as const) : {};
+  const common = { node: state.hard.name, ...mode, conditions, waits: describeConditions(conditions) };
   return { ...common, ...(roster === null ? beforeBootstrap(state) : ofRoster(state, roster)) };
 }
 

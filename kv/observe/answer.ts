@@ -31,7 +31,7 @@ export class Answers {
   readonly #nodes: Collector;
   readonly #fresh: Fresh;
 
-  constructor(node: LocalNode, first: string, mayAct: boolean) {
+  constructor(node: LocalNode, first: () => string, mayAct: boolean) {
     this.#node = node;
     this.#mayAct = mayAct;
     this.#nodes = new Collector(node.scheduler, first);
@@ -44,7 +44,7 @@ export class Answers {
     const bucket = given('bucket') || DEFAULT_BUCKET;
     switch (path) {
       case 'cluster':
-        return this.#cluster(given('from') || this.#nodes.first);
+        return this.#cluster(given('from') || this.#nodes.first());
       case 'work':
         return this.#fresh.get(`work ${given('find')}`, () =>
           runProcess(this.#node.scheduler, (self) =>

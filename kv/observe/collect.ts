@@ -26,14 +26,14 @@ interface Known {
 export class Collector {
   readonly #at: Scheduler;
   /** Asked first, and seen from unless somebody wants otherwise. */
-  readonly first: string;
+  readonly first: () => string;
   readonly #last: Map<string, Known> = new Map();
   #names: readonly string[];
 
-  constructor(at: Scheduler, first: string) {
+  constructor(at: Scheduler, first: () => string) {
     this.#at = at;
     this.first = first;
-    this.#names = [first];
+    this.#names = [first()];
   }
 
   /** Those that were found when the cluster was looked at last. */
@@ -104,7 +104,7 @@ export class Collector {
       ...(figures.status?.configuration?.members.map(({ name }) => name) ?? []),
       ...(figures.status?.nonVoters ?? []),
     ]);
-    return new Set([this.first, ...names]);
+    return new Set([this.first(), ...names]);
   }
 }
 

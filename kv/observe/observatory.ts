@@ -41,7 +41,7 @@ export class Observatory {
   }
 
   async serve(options: ObserveOptions): Promise<ObserverPage> {
-    const page = await serveObserver(this.#node, this.#node.name, options);
+    const page = await serveObserver(this.#node, () => this.#node.name, options);
     this.#pages.add(page);
     if (this.#isOver) await page.stop();
     return page;

@@ -52,7 +52,7 @@ const HEADERS: Readonly<Record<string, string>> = {
  */
 export async function serveObserver(
   node: LocalNode,
-  first: string,
+  first: () => string,
   options: ObserveOptions = {},
 ): Promise<ObserverPage> {
   assertObserveOptions(options);

@@ -39,7 +39,7 @@ export class Machine {
   }
 
   start(args: readonly string[], program: string = COMMAND): RunningCommand {
-    return this.#spawn(process.execPath, [program, ...args]);
+    return this.#spawn(process.execPath, [program, ...args], false, this.folder);
   }
 
   /** As a person does it in a clone of the repository. */
@@ -52,9 +52,9 @@ export class Machine {
     return this.#spawn('sh', ['-c', line], true);
   }
 
-  #spawn(program: string, args: readonly string[], isGroup = false): RunningCommand {
+  #spawn(program: string, args: readonly string[], isGroup = false, cwd = repositoryRoot): RunningCommand {
     const child = spawn(program, args, {
-      cwd: repositoryRoot,
+      cwd,
       env: {
         ...process.env,
         ERL_EPMD_PORT: String(this.epmdPort),

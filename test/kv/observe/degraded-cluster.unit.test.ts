@@ -17,7 +17,7 @@ const ALONE = { clusterSize: 1 };
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 
 async function figuresOf({ node }: Quorate): Promise<NodeFigures> {
-  const heard = await new Collector(node.scheduler, node.name).ask<NodeFigures>(node.name, { kind: 'figures' });
+  const heard = await new Collector(node.scheduler, () => node.name).ask<NodeFigures>(node.name, { kind: 'figures' });
   assert.ok(heard.ok);
   return heard.value;
 }
