@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { temporaryDirectory } from '../kit/directories.ts';
+import { isAlive } from '../kit/programs.ts';
+import { until } from '../kit/wait.ts';
+import { repositoryRoot } from '../tooling/repository.ts';
+import { Journal, PROGRAM } from './journal.ts';
+
+const PM2 = join(repositoryRoot, 'node_modules', 'pm2', 'bin', 'pm2');
+
+test('local mode under PM2: one instance, scale to four, reload, scale to one', async (t) => {
+  // Hooks run in the order of their registration, and PM2 needs its directory to stop.
+  t.after(() => pm2('kill'));
+  const journal = new Journal(t);
+  const [home, application] = [temporaryDirectory(t), temporaryDirectory(t)];
+  const [script, log] = [join(application, 'app.mjs'), join(home, 'app.log')];
+  writeFileSync(join(application, 'package.json'), '{}');
+  writeFileSync(script, `import ${JSON.stringify(pathToFileURL(PROGRAM))};`);
+  // This file keeps PM2 from asking its server for updates.
+  writeFileSync(join(home, 'touch'), '');
+  const settings = { PM2_HOME: home, PM2_DISABLE_VERSION_CHECK: 'true', QUORATE_LOCAL: 'true' };
+  const env = { ...process.env, ...journal.environment, ...settings };
+  const pm2 = (...args: string[]): Promise<unknown> =>
+    promisify(execFile)(process.execPath, [PM2, ...args], { env, cwd: home });
+  const untilWorking = async (started: number, running: number): Promise<void> => {
+    await until(
+      () => journal.entries('ready').length === started,
+      () => readFileSync(log, 'utf8'),
+    );
+    const alive = (): number[] =>
+      journal.entries('ready').flatMap(({ osPid }) => (isAlive(String(osPid)) ? osPid : []));
+    await until(() => alive().length === running);
+    await journal.untilWorking(alive());
+  };
+
+  await pm2(
+    'start',
+    script,
+    '--name',
+    'app',
+    '-i',
+    '1',
+    '--kill-timeout',
+    '30000',
+    '--wait-ready',
+    '--listen-timeout',
+    '30000',
+    '--error',
+    log,
+    '--merge-logs',
+  );
+  await untilWorking(1, 1);
+  assert.ok(existsSync(join(application, '.quorate', 'hard-state')));
+  await pm2('scale', 'app', '4');
+  await untilWorking(4, 4);
+  await pm2('reload', 'app');
+  await untilWorking(8, 4);
+  await pm2('scale', 'app', '1');
+  await untilWorking(8, 1);
+
+  journal.assertCorrect();
+  // The program keeps calling the singleton while its own node stops.
+  assert.deepEqual(
+    journal.entries('error').filter(({ value }) => value !== 'exited' && value !== 'stopped'),
+    [],
+  );
+  assert.doesNotMatch(readFileSync(log, 'utf8'), /^\S+ (?:warn|error) .*/m);
+});
