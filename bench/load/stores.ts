@@ -2,8 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { Bucket, PaxosKV, waitForBucket } from '../../kv/index.ts';
-import { LocalNode } from '../../runtime/index.ts';
+import { PaxosKV, startQuorate } from '../../kv/index.ts';
 import type { Samples, Size, Variant } from '../case.ts';
 import { ONE_THREAD, startCluster } from './cluster.ts';
 import { missingEtcd, startEtcd } from './etcd.ts';
@@ -38,17 +37,17 @@ function startServers(): Promise<Redis[]> {
   return Promise.all([startRedis(DURABLE), startRedis(DURABLE), startRedis(DURABLE)]);
 }
 
-/** The same, with three Redis as its members. */
+/** One instance in Redis mode, with three servers. */
 async function startOurStoreInRedis(): Promise<Store> {
   const servers = await startServers();
-  const node = await LocalNode.start({ threads: 0, logger: false });
-  await Bucket.startLink({ bucket: 'PaxosKV' });
-  await waitForBucket();
+  const redis = servers.map(({ port }) => `redis://127.0.0.1:${port}`);
+  const quorate = await startQuorate({ redis, threads: 0, logger: false, stopOnSignals: false });
+  await quorate.ready();
   return {
     ...ours,
     kill: () => servers[1]?.kill(),
     async stop() {
-      await node.stop();
+      await quorate.stop();
       for (const server of servers) server.stop();
     },
   };

@@ -34,7 +34,7 @@ const CHECK_MS = 2000;
 const HINTS_MAX = 10_000;
 
 /** What the proposer's step has made of a change function. */
-type Applied = ChangeResult | { readonly error: unknown };
+export type Applied = ChangeResult | { readonly error: unknown };
 
 const asRegister = plain((outcome) => (outcome.kind === 'ok' ? registerOf(outcome.cell) : null));
 const asApplied = plain(({ result }) => result as Applied);
@@ -93,12 +93,12 @@ function boxed<T>({ answer }: Style<T>): Style<{ readonly value: T }> {
   return plain((outcome) => ({ value: answer(outcome) }));
 }
 
-function registerOf(cell: Cell | null): Versioned | null {
+export function registerOf(cell: Cell | null): Versioned | null {
   return cell?.live === true ? { value: decodeValue(cell.value), version: versionOf(cell) } : null;
 }
 
 /** The result must not throw, because an error in the proposer's step would end the proposer. */
-function changeOfCell(change: RegisterChange): Change {
+export function changeOfCell(change: RegisterChange): Change {
   return (cell, { round: version }) => {
     try {
       const current = registerOf(cell);

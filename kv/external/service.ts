@@ -26,6 +26,7 @@ import {
 import { replyTo } from '../../supervisors/server/call.ts';
 import type { Backend, BackendHost, Page } from '../backends/backend.ts';
 import { openPostgres } from '../backends/postgres/postgres.ts';
+import { openRedis, type RedisBackend } from '../backends/redis/backend.ts';
 import { KEEP, registerKey } from '../backends/registers.ts';
 import { externalStores, type ExternalStore } from '../bucket/external/store.ts';
 import { bucketPrefix } from '../bucket/external/stored-cell.ts';
@@ -45,6 +46,7 @@ import { StoreServer } from '../server/store-server.ts';
 import { pause } from '../server/waiting.ts';
 import { externalError } from './error-messages.ts';
 import { Instances } from './instances.ts';
+import { isRedisCall, type RedisCall } from './redis-servers.ts';
 
 export type BackendSettings =
   { readonly kind: 'postgres'; readonly url: string } | { readonly kind: 'redis'; readonly urls: readonly string[] };
@@ -70,6 +72,8 @@ export interface RunningStore extends ExternalStore {
   leaseDelayMs(): number;
 }
 
+type ServiceCall = ClusterCall | RedisCall;
+
 const TICK: Atom = nameAtom('$tick');
 const TICK_MS = 1000;
 /** A database that is started together with the application gets this long to come up. */
@@ -79,8 +83,8 @@ const COOKIE_KEY = registerKey('cookie', '$node', 'cookie', 'default');
 
 const isAnyDown = isDown();
 
-export class ExternalService extends StoreServer<null, ClusterCall, ClusterCast, ExternalArgs> {
-  protected override readonly asks: Shape = isClusterCall;
+export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast, ExternalArgs> {
+  protected override readonly asks: Shape = (call) => isClusterCall(call) || isRedisCall(call);
   protected override readonly tells: Shape = isClusterCast;
   readonly #buckets = new Set<string>();
   #args!: ExternalArgs;
@@ -113,12 +117,12 @@ export class ExternalService extends StoreServer<null, ClusterCall, ClusterCast,
     return Next.ok(null);
   }
 
-  protected override onCall(call: RequestOf<ClusterCall>, from: From): CallResult<null, ClusterCall['reply']> {
+  protected override onCall(call: RequestOf<ServiceCall>, from: From): CallResult<null, ServiceCall['reply']> {
     const { self } = this;
     if (call.kind === 'transfer') return Next.reply(null, null);
-    if (call.kind === 'request') {
-      const answer = this.#serve(call.request).catch(toPlainError);
-      void answer.then((reply) => self.signal.aborted || replyTo(self, from, reply));
+    if (call.kind === 'request' || 'url' in call) {
+      const answer = call.kind === 'request' ? this.#serve(call.request) : this.#changeRedisServers(call);
+      void answer.catch(toPlainError).then((reply) => self.signal.aborted || replyTo(self, from, reply));
       return Next.noreply(null);
     }
     const status = this.#status();
@@ -154,7 +158,7 @@ export class ExternalService extends StoreServer<null, ClusterCall, ClusterCast,
       case 'postgres':
         return openPostgres(backend.url, host);
       case 'redis':
-        return Promise.reject(new Error('Redis mode is not connected yet.'));
+        return openRedis(backend.urls, host, this.self);
     }
   }
 
@@ -227,6 +231,13 @@ export class ExternalService extends StoreServer<null, ClusterCall, ClusterCast,
       cursor = page.cursor;
     }
     return null;
+  }
+
+  async #changeRedisServers({ kind, url, timeoutMs }: RequestOf<RedisCall>): Promise<string[]> {
+    // The caller has checked the mode.
+    const backend = this.#backend as RedisBackend;
+    await (kind === 'addRedisServer' ? backend.addServer(url, timeoutMs) : backend.removeServer(url, timeoutMs));
+    return backend.servers;
   }
 
   #conditions(): Condition[] {

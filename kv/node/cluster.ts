@@ -12,6 +12,7 @@ import {
 } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
+import { changeRedisServers } from '../external/redis-servers.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
 import type { ClusterNews } from '../membership/calls.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
@@ -161,6 +162,24 @@ export const Cluster: {
    */
   forceReset(reset: { readonly cluster: string; readonly members: readonly string[] }): Promise<void>;
   /**
+   * In Redis mode, adds a server while the application runs. Resolves to the addresses of all servers when the new one
+   * has a copy of the data and votes. Rejects with `badarg`, `redis_settings` and `timeout` (after 60 s by default).
+   *
+   * ```ts
+   * await Cluster.addRedisServer('redis://10.0.0.4:6379');
+   * ```
+   */
+  addRedisServer(url: string, options?: { readonly timeoutMs?: number }): Promise<string[]>;
+  /**
+   * In Redis mode, removes a running or dead server. Resolves to the addresses of the remaining servers when the
+   * removed one can be shut down. Rejects with `badarg` and `timeout` (after 60 s by default).
+   *
+   * ```ts
+   * await Cluster.removeRedisServer('redis://10.0.0.1:6379');
+   * ```
+   */
+  removeRedisServer(url: string, options?: { readonly timeoutMs?: number }): Promise<string[]>;
+  /**
    * The cluster as this node sees it, including what it is waiting for. Rejects with `no_cluster`.
    *
    * ```ts
@@ -196,6 +215,8 @@ export const Cluster: {
     checkNames('forceReset', 'members', members);
     await request('forceReset', { kind: 'force', cluster, members });
   },
+  addRedisServer: (url, options) => changeRedisServers('addRedisServer', url, options),
+  removeRedisServer: (url, options) => changeRedisServers('removeRedisServer', url, options),
   status,
   childSpec(options = {}) {
     const start = async (self: Self): Promise<Pid> => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
+import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { EXTERNAL_BUCKET_ERRORS } from '../../kv/bucket/external/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/external/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
@@ -21,6 +22,7 @@ import { assertSnapshot } from '../kit/snapshot.ts';
 
 /** A sample value for each field name that occurs in a message. */
 const SAMPLES: ErrorDetails = {
+  address: 'redis://10.0.0.1:6379',
   answer: 'ok',
   argument: 'isolated',
   backend: 'postgres',
@@ -103,6 +105,7 @@ test('the messages of all errors match the snapshot', () => {
       EXTERNAL_ERRORS,
       EXTERNAL_BUCKET_ERRORS,
       POSTGRES_ERRORS,
+      REDIS_ERRORS,
     ]
       .map(renderAll)
       .join('\n\n'),

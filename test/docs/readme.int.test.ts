@@ -113,7 +113,7 @@ function runOnThree(program: Program): Promise<void> {
 
 async function startUrls(t: TestContext): Promise<string> {
   const servers = await startServers(t);
-  return servers.map(({ port }) => `redis://127.0.0.1:${port}`).join(' ');
+  return servers.map(({ url }) => url).join();
 }
 
 test('a program that prints something else than it promises is found out', async () => {

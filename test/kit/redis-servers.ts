@@ -7,11 +7,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { createClient, type RedisClientType } from 'redis';
-import { Bucket, waitForBucket, type BucketOptions } from '../../kv/index.ts';
-import type { RedisClient } from '../../kv/backends/redis/client.ts';
-import { LocalNode } from '../../runtime/index.ts';
-import { startProgram, type Program } from './programs.ts';
+import { Redis as ioredis } from 'ioredis';
+import * as redis from 'redis';
+import type { BackendHost } from '../../kv/backends/backend.ts';
+import { openRedis, type RedisBackend } from '../../kv/backends/redis/backend.ts';
+import { LocalNode, QuorateError } from '../../runtime/index.ts';
+import { realEnv } from '../../runtime/internal.ts';
+import { startProgram, type Owner, type Program } from './programs.ts';
 import { freePort } from './ports.ts';
 
 /** `REDIS_SERVER` names another program that speaks as Redis does. */
@@ -36,10 +38,10 @@ function isThere(program: string): boolean {
 }
 
 /** A client that gives up at once what it cannot send, and looks again soon. */
-export type Client = RedisClientType;
+export type Client = redis.RedisClientType;
 
 async function connect(port: number): Promise<Client> {
-  const client: Client = createClient({
+  const client: Client = redis.createClient({
     url: `redis://127.0.0.1:${port}`,
     disableOfflineQueue: true,
     socket: { reconnectStrategy: 20 },
@@ -51,13 +53,13 @@ async function connect(port: number): Promise<Client> {
 
 export class RedisServerProgram {
   readonly port: number;
-  readonly #test: TestContext;
+  readonly #test: Owner;
   readonly #folder: string;
   readonly #settings: readonly string[];
   readonly #name: string;
   #program!: Program;
 
-  private constructor(test: TestContext, port: number, settings: readonly string[], name: string) {
+  private constructor(test: Owner, port: number, settings: readonly string[], name: string) {
     this.#test = test;
     this.port = port;
     this.#settings = settings;
@@ -71,13 +73,17 @@ export class RedisServerProgram {
   }
 
   static async start(
-    test: TestContext,
+    test: Owner,
     settings: readonly string[] = [],
     name: string = PROGRAM,
   ): Promise<RedisServerProgram> {
     const server = new RedisServerProgram(test, await freePort(), settings, name);
     await server.begin();
     return server;
+  }
+
+  get url(): string {
+    return `redis://127.0.0.1:${this.port}`;
   }
 
   async begin(): Promise<void> {
@@ -112,25 +118,53 @@ export class RedisServerProgram {
   }
 }
 
-export function startServers(test: TestContext, count = 3, name?: string): Promise<RedisServerProgram[]> {
+export function startServers(test: Owner, count = 3, name?: string): Promise<RedisServerProgram[]> {
   return Promise.all(Array.from({ length: count }, () => RedisServerProgram.start(test, [], name)));
 }
 
-/** A node that talks to nobody, and runs that bucket. */
-export async function startBucketNode(test: TestContext, options: BucketOptions): Promise<LocalNode> {
-  const node = await LocalNode.start({ threads: 0, logger: false });
-  test.after(() => node.stop());
-  await node.run(async (self) => self.unlink(await Bucket.startLink(options, { self })));
-  return node;
+export interface Instance {
+  readonly backend: RedisBackend;
+  /** What the backend has told its host. */
+  readonly reported: { readonly warnings: string[]; dataLosses: number };
 }
 
-type StartClient = (test: TestContext, clients: readonly RedisClient[], timeoutMs?: number) => Promise<LocalNode>;
+export interface InstanceOptions {
+  /** The package that is installed. */
+  readonly client?: 'redis' | 'ioredis' | null;
+  readonly namespace?: string;
+}
 
-/** Starts such nodes with a bucket in the servers of some clients, and waits until it works. */
-export function clientsOf(bucket: string): StartClient {
-  return async (test, _clients, timeoutMs = 15_000) => {
-    const node = await startBucketNode(test, { bucket });
-    await node.run(() => waitForBucket(bucket, { timeoutMs }));
-    return node;
+/** Opens a backend, which is closed with the test. */
+export async function openInstance(
+  test: TestContext,
+  urls: readonly string[],
+  { client = 'redis', namespace = 'test' }: InstanceOptions = {},
+): Promise<Instance> {
+  const reported = { warnings: [] as string[], dataLosses: 0 };
+  const host: BackendHost = {
+    env: realEnv,
+    namespace,
+    load: (name) =>
+      name === client
+        ? Promise.resolve({ redis, ioredis }[client])
+        : Promise.reject(new QuorateError('module_not_found', name)),
+    onOutageChange: () => undefined,
+    onDataLost: () => (reported.dataLosses += 1),
+    warn: (detail) => reported.warnings.push(detail),
   };
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  test.after(() => node.stop());
+  const backend = await new Promise<RedisBackend>((resolve, reject) =>
+    node.spawn((self) =>
+      openRedis(urls, host, self)
+        .then(resolve, reject)
+        .then(() => self.receive()),
+    ),
+  );
+  test.after(() => backend.close());
+  return { backend, reported };
+}
+
+export function urlsOf(servers: readonly RedisServerProgram[]): string[] {
+  return servers.map(({ url }) => url);
 }

@@ -1,72 +1,62 @@
-/** The simulated Redis server is held against a real one: both get what a bucket sends, and must answer alike. */
+/** Compares the simulated Redis server with a real one: the scripts of a simulated run are replayed on a real server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isDeepStrictEqual } from 'node:util';
 import { SCRIPTS } from '../../kv/backends/redis/scripts.ts';
-import { kv, PaxosKV, redis, waitForBucket } from '../../kv/index.ts';
-import { Random } from '../../kv/testing/random.ts';
-import { skipWithoutRedis, startBucketNode, startServers, type Client } from '../kit/redis-servers.ts';
-import { until } from '../kit/wait.ts';
-import { SimulatedRedis } from './redis/server.ts';
+import { RedisServerProgram, skipWithoutRedis } from '../kit/redis-servers.ts';
+import { loadSystem } from './cluster/system.ts';
+import type { Value } from './redis/lua.ts';
+import type { SimulatedRedis } from './redis/server.ts';
+import { NAMESPACE, RedisWorld, type Instance } from './redis/world.ts';
 
-const bucket = 'Twins';
-const hash = `quorate:${bucket}`;
-const PATIENT = { bucket, noQuorum: 'retry', timeoutMs: 15_000 } as const;
-/** Their order is each server's own. */
-const WALKS = [SCRIPTS.names, SCRIPTS.waste].flatMap(({ sha, text }) => [sha, text]);
+const HASH = `quorate:${NAMESPACE}`;
 
-class Twins {
-  readonly real: Client;
-  readonly simulated: SimulatedRedis = new SimulatedRedis(new Random(1), Date.now);
-  /** What both were asked, and what each has answered. */
-  readonly answers: { readonly script: string; readonly real: unknown; readonly simulated: unknown }[] = [];
+interface Recorded {
+  readonly name: string;
+  readonly text: string;
+  readonly args: readonly string[];
+  readonly before: Record<string, string>;
+  readonly reply: Value;
+  readonly after: Record<string, string>;
+}
 
-  constructor(real: Client) {
-    this.real = real;
-  }
+class RecordingWorld extends RedisWorld {
+  readonly recorded: Recorded[] = [];
 
-  async sendCommand(args: string[]): Promise<unknown> {
-    const [info, real] = await Promise.all([this.real.info('server'), this.real.sendCommand(args)]);
-    const [, run = ''] = /run_id:(\w+)/.exec(info) ?? [];
-    const [command = '', script = ''] = args;
-    if (command === 'FLUSHALL') this.simulated.restore(new Map());
-    if (!command.startsWith('EVAL') || WALKS.includes(script)) return real;
-    const [name = '', { text = '' } = {}] =
-      Object.entries(SCRIPTS).find(([, one]) => Object.values(one).includes(script)) ?? [];
-    this.simulated.run = run;
-    this.answers.push({ script: name, real, simulated: this.simulated.execute(['EVAL', text, ...args.slice(2)]) });
-    return real;
+  override execute(instance: Instance, server: SimulatedRedis, command: readonly string[]): Value {
+    const hash = (): Record<string, string> => Object.fromEntries(server.files.get(HASH) ?? []);
+    const before = hash();
+    const reply = super.execute(instance, server, command);
+    const [name, script] = Object.entries(SCRIPTS).find(([, one]) => Object.values(one).includes(command[1])) ?? [];
+    // The order of a scan differs between servers.
+    if (name === undefined || script === undefined || name === 'scan') return reply;
+    const text = script.text.replace("redis.call('INFO', 'server')", `'run_id:${server.run}'`);
+    this.recorded.push({ name, text, args: command.slice(2), before, reply, after: hash() });
+    return reply;
   }
 }
 
 test('a simulated Redis server answers as a real one does', { skip: skipWithoutRedis() }, async (t) => {
-  const servers = await startServers(t);
-  const all = await Promise.all(servers.map(async (server) => new Twins(await server.connect())));
-  const node = await startBucketNode(t, { bucket, storage: redis(all) });
-  const work = (key: string): Promise<unknown> =>
-    node.run(async () => {
-      await waitForBucket(bucket);
-      await PaxosKV.put(key, 'ä\0ÿ', { ...PATIENT, until: PaxosKV.now() + 600_000 });
-      await kv.update('count', (count: number | null) => (count ?? 0) + 1, PATIENT);
-      await PaxosKV.keys({ bucket });
-    });
-  const hasRun = (script: string): boolean => all.some(({ answers }) => answers.some((one) => one.script === script));
-  await work('first');
-  await all[0]?.sendCommand(['FLUSHALL']);
-  await until(async () => (await all[0]?.real.hGet(hash, 'active')) === '1', 'the merge', 15_000);
-  await Promise.all(servers.map((server) => server.kill()));
-  await Promise.all(servers.map((server) => server.begin()));
-  await until(() => hasRun('trust'), 'the files to be trusted', 15_000);
-  await work('second');
-  await node.stop();
-  for (const { answers, real, simulated } of all) {
-    const isSame = async (): Promise<boolean> =>
-      isDeepStrictEqual(new Map(Object.entries(await real.hGetAll(hash))), simulated.files.get(hash));
-    await until(isSame, 'the same data, when the last hints have arrived');
-    for (const answer of answers) assert.deepEqual(answer.simulated, answer.real, answer.script);
+  const world = new RecordingWorld(await loadSystem(), 1, 3, null);
+  const instance = world.instances[0] as Instance;
+  const write = async (): Promise<void> => {
+    await world.run(8000);
+    for (const value of ['ä\0ÿ', null, 1]) void instance.backend?.change(`key\0é${value}`, () => value);
+    await world.run(2000);
+  };
+  world.clockwork.after(0, () => world.start(instance));
+  await write();
+  world.serverAt(world.urls[0] ?? '').restore(new Map());
+  await write();
+  for (const server of world.servers.values()) server.begin();
+  await write();
+
+  const real = await (await RedisServerProgram.start(t, ['--appendonly', 'no'])).connect();
+  for (const { name, text, args, before, reply, after } of world.recorded) {
+    await real.del(HASH);
+    if (Object.keys(before).length > 0) await real.hSet(HASH, before);
+    assert.deepEqual(await real.sendCommand(['EVAL', text, ...args]), reply, name);
+    assert.deepEqual({ ...(await real.hGetAll(HASH)) }, after, name);
   }
-  assert.deepEqual(
-    Object.keys(SCRIPTS).filter((name) => !hasRun(name)),
-    ['names', 'waste', 'clear'],
-  );
+  const unused = Object.keys(SCRIPTS).filter((name) => world.recorded.every((one) => one.name !== name));
+  assert.deepEqual(unused, ['scan', 'clear']);
 });

@@ -1,188 +1,191 @@
 /**
- * What is to be done so that all servers of a bucket vote: a pure function of how they stand. Each client does it,
- * when it sees that it is due; steps that several take at the same time do no harm, nor do those that arrive late.
+ * Decides what to do next so that all servers vote, as a pure function of their statuses. Every instance plans for
+ * itself. Steps are safe if several instances take them at once, or if they arrive late.
  *
- * A server whose memory is not the one that it had (flushed, restarted, failed over, brought back from a backup) is
- * replaced by itself under a new id, in a new epoch (PROTOCOL.md, 7): it merges from the others before it votes. The
- * next configuration is the value of a write-once register of the present one. Where too few have their memory, and
- * all are there, those that were restarted go on with what their files brought back.
+ * A server that was restarted or emptied may have forgotten its promises, so it is replaced by itself under a new id
+ * (PROTOCOL.md, 7.7). Only if that leaves no quorum do restarted servers continue with the data in their files.
  */
-import type { Config } from '../../paxos/messages.ts';
+import type { Config, Member } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import { counted } from '../../server/list-names.ts';
-import type { Standing } from './client.ts';
-import { configText, firstConfig, idsOf, readConfigText } from './texts.ts';
+import { isComplete, mayVote, selectSources } from '../../paxos/transfer.ts';
+import { firstConfig, isClaimedBy, newMember } from './config.ts';
+import type { Status } from './server.ts';
 
-export interface Seen {
-  /** Null: away. */
-  readonly standing: Standing | null;
-  /** The id with which this client last saw it awake: where it belongs when it has lost that. Files may be copies. */
-  readonly lastId: string;
-}
+/** By address. Servers that are unavailable are missing. */
+export type Statuses = ReadonlyMap<string, Status>;
 
-/** `servers` are places in the list of the servers. */
+export type Outage =
+  'redis_no_quorum' | 'redis_bootstrapping' | 'redis_recovering' | 'redis_urls_disagree' | 'redis_majority_lost';
+
 export type Step =
-  /** Nothing to do; `waits` says what is missing, in words. */
-  | { readonly kind: 'rest'; readonly waits: string | null }
-  /** Each takes one first configuration only: when all have the same, no other can come about. */
-  | { readonly kind: 'found'; readonly config: Config }
-  /** They are told of the present configuration; they go on with their files. */
-  | { readonly kind: 'adopt' | 'trust'; readonly servers: readonly number[] }
+  | { readonly kind: 'idle' }
+  | { readonly kind: 'blocked'; readonly reason: Outage }
+  | { readonly kind: 'adopt'; readonly config: Config; readonly members: readonly Member[] }
+  | { readonly kind: 'trust'; readonly members: readonly Member[] }
   /**
-   * They vote at once, as there is nothing to merge in the first epoch; they forget that they were to be members. One
-   * after the other, by their ids, and only while each does: of a client that completes a founding and one that gives
-   * it up, the first server that is left says who goes on.
+   * These go through the members in order and stop at the first refusal. If one instance completes a bootstrap while
+   * another one abandons it, the first server therefore decides which of them continues.
    */
-  | { readonly kind: 'activate' | 'clear'; readonly servers: readonly number[] }
-  | { readonly kind: 'merge'; readonly server: number }
-  /** Get a successor of the present configuration decided; one with these members is proposed. */
-  | { readonly kind: 'decide'; readonly ids: readonly string[] };
+  | { readonly kind: 'complete' | 'clear'; readonly members: readonly Member[] }
+  | { readonly kind: 'transfer'; readonly target: Member; readonly sources: readonly Member[] }
+  | { readonly kind: 'propose'; readonly members: readonly Member[] };
 
-const TOO_MANY_LOST =
-  'too many have lost their data, and what was decided with it, or this node has the wrong address, database or keyPrefix for them. ' +
-  'See to those first. If they are right, empty all servers: that gives up what is left, and the bucket begins anew';
+/** What the server at a member's address is to a configuration. */
+export type Role =
+  | 'unavailable'
+  /** It holds another store, or is the same server as another member. It is never written to. */
+  | 'foreign'
+  | 'duplicate'
+  /** It is not this member, and needs a new id. */
+  | 'stranger'
+  /** The member's id was made from its claim, but it has not adopted the configuration yet. */
+  | 'invited'
+  /** The remaining roles have the member's id. */
+  | 'restarted'
+  | 'behind'
+  | 'incomplete'
+  | 'complete';
 
-/** Places of the servers of which it is true, by their ids. */
-type Find = (is: (standing: Standing) => boolean) => number[];
-
-/**
- * The newest configuration of the founding that most servers are of. What the client knew only decides a tie: when
- * all of them have lost everything, they begin anew.
- */
-export function newestSeen(seen: readonly Seen[], known: Config | null): Config | null {
-  const configs = seen.flatMap(({ standing }) => (standing?.config ? [readConfigText(standing.config)] : []));
-  // no step changes the size: one that was cut between two ids must not speak for the others
-  const isLike = (a: Config, b: Config): boolean => isKin(a, b) && a.size === b.size;
-  const weight = (one: Config): number =>
-    configs.filter((other) => isLike(one, other)).length + (known !== null && isLike(one, known) ? 0.5 : 0);
-  const [most] = configs.toSorted((a, b) => weight(b) - weight(a));
-  return most ? (configs.filter((one) => isLike(one, most)).toSorted((a, b) => b.epoch - a.epoch)[0] ?? null) : null;
-}
-
-/** Of one founding. The first builds did not name it: there only a member in common tells. */
-function isKin(a: Config, b: Config): boolean {
-  return a.cluster === b.cluster && (a.cluster !== '' || idsOf(a).some((id) => idsOf(b).includes(id)));
-}
-
-/** It has values of another bucket of this name: another installation's, or an earlier one's. It is left alone. */
-export function isOfOthers({ standing }: Seen, config: Config | null): boolean {
-  if (config === null || standing === null || !(standing.isActive || standing.epoch > 1)) return false;
-  return !isKin(readConfigText(standing.config), config);
-}
-
-/** It runs, and another one has got its place: it is left alone as well, or they would take it from each other. */
-export function isReplaced({ standing }: Seen, config: Config | null): boolean {
-  if (config === null || standing?.isAwake !== true || standing.epoch >= config.epoch) return false;
-  return idsOf(config).every((id) => id !== standing.id && id !== standing.claim);
-}
-
-/** Has whom these members would let in restarted again? */
-export function isOutdated(ids: readonly string[], seen: readonly Seen[], config: Config): boolean {
-  return ids.some((id) => !idsOf(config).includes(id) && seen.every(({ standing }) => standing?.claim !== id));
-}
-
-export function planStep(all: readonly Seen[], config: Config | null): Step {
-  // the member in whose place it is named is not there
-  const seen = all.map((one) =>
-    isOfOthers(one, config) || isReplaced(one, config) ? { standing: null, lastId: '' } : one,
+export function roleOf(member: Member, statuses: Statuses, config: Config): Role {
+  const status = statuses.get(member.name);
+  if (status === undefined) return 'unavailable';
+  const { id, claim, isTrusted, syncedEpoch } = status;
+  if (isMember(status, member, config)) {
+    if (!isTrusted) return 'restarted';
+    if (status.config?.epoch !== config.epoch) return 'behind';
+    return isComplete(config, status) ? 'complete' : 'incomplete';
+  }
+  if (syncedEpoch > 0 && status.config?.cluster !== config.cluster) return 'foreign';
+  if (isClaimedBy(member, claim)) return 'invited';
+  const isListed = config.members.some(
+    (other) => other !== member && ((isTrusted && other.id === id) || isClaimedBy(other, claim)),
   );
-  const away = seen.filter(({ standing }) => standing === null).length;
-  const missing = `${away} of ${seen.length} cannot be used`;
-  if (away === seen.length) return rest(`its servers: ${missing}`);
-  if (config === null) {
-    if (away > 0) return rest(`all its servers, as it is new to those that answer, or they have lost it: ${missing}`);
-    return { kind: 'found', config: firstConfig(seen.map(({ standing }) => standing?.claim ?? '')) };
-  }
-  if (config.members.length !== seen.length) {
-    return rest(
-      `its servers to be named, and no others: it was founded with ${config.members.length}, and this node names ${seen.length}`,
-    );
-  }
-  const idAt = (i: number): string => seen[i]?.standing?.id ?? '';
-  const find: Find = (is) =>
-    seen
-      .flatMap(({ standing }, i) => (standing !== null && is(standing) ? [i] : []))
-      .toSorted((a, b) => (idAt(a) < idAt(b) ? -1 : 1));
-  const notAll = away > 0 ? rest(`all its servers for its first start: ${missing}`) : null;
-  const step = (config.epoch === 1 ? planFounding(find, config, notAll) : null) ?? planRepair(seen, find, config, away);
-  if (step !== null) return step;
-  if (away === 0) return rest(`a quorum of its servers: ${TOO_MANY_LOST}`);
-  const voteless = find(({ isAwake, isActive }) => !isAwake || !isActive).length;
-  if (seen.length - voteless < quorumSize(config.size))
-    return rest(`all its servers, as ${counted(voteless, 'was', 'were')} restarted or emptied: ${missing}`);
-  const also = voteless === 0 ? '' : `, and ${voteless} more cannot vote since a restart or a loss of data`;
-  return rest(`a quorum of its servers: ${missing}${also}`);
+  return isListed ? 'duplicate' : 'stranger';
 }
 
-/** `notAll`: what to do while a server is away. */
-function planFounding(find: Find, config: Config, notAll: Step | null): Step | null {
-  const [text, ids] = [configText(config), idsOf(config)];
-  const joining = find((s) => s.isAwake && s.config === text && !s.isActive);
-  if (find(({ isActive }) => isActive).length > 0)
-    return joining.length > 0 ? { kind: 'activate', servers: joining } : null;
-  if (notAll !== null) return notAll;
-  const slept = find(({ id, isAwake }) => id !== '' && !isAwake);
-  if (slept.length > 0) return { kind: 'trust', servers: slept };
-  if (joining.length === ids.length) return { kind: 'activate', servers: joining };
-  // a server that was restarted or flushed cannot take it any more, and nobody has voted in it
-  const isOut = (s: Standing): boolean => (s.config === '' ? !ids.includes(s.claim) : s.config !== text);
-  return find(isOut).length > 0 ? { kind: 'clear', servers: find(({ id }) => id !== '') } : { kind: 'found', config };
+export function votersOf(statuses: Statuses, config: Config): Member[] {
+  return config.members.filter((member) => {
+    const status = statuses.get(member.name);
+    return status?.isTrusted === true && isMember(status, member, config) && mayVote(config, status);
+  });
 }
 
-/** Null: too few vote, and nothing can be done about it. */
-function planRepair(seen: readonly Seen[], find: Find, config: Config, away: number): Step | null {
-  const ids = idsOf(config);
-  const isMember = ({ id }: Standing): boolean => ids.includes(id);
-  // by its claim also one that was trusted while others had it replaced
-  const late = find((s) => ids.includes(s.claim) || (s.isAwake && isMember(s) && s.epoch < config.epoch));
-  if (late.length > 0 && config.epoch > 1) return { kind: 'adopt', servers: late };
-  const voting = find((s) => s.isAwake && isMember(s) && s.isActive);
-  const joining = find((s) => s.isAwake && isMember(s) && !s.isActive);
-  const q = quorumSize(config.size);
-  // left lying, it would be decided at the next loss, and might drop a second one then
-  const offered = seen.flatMap(({ standing }) =>
-    standing?.config === configText(config) && standing.next !== '' ? [idsOf(readConfigText(standing.next))] : [],
-  );
-  if (voting.length >= q) {
-    if (joining[0] !== undefined) return { kind: 'merge', server: joining[0] };
-    const next = replaced(
-      seen,
-      ids,
-      find((s) => !s.isAwake),
-    );
-    return next !== null || offered.length > 0 ? { kind: 'decide', ids: next ?? ids } : rest(null);
-  }
-  // of two with the same files nobody knows which has voted
-  const slept = find((s) => !s.isAwake && isMember(s) && find(({ id }) => id === s.id).length === 1);
-  const isEnough = ({ length }: readonly number[]): boolean =>
-    length > 0 && voting.length + joining.length + length >= q;
-  if (away === 0 && isEnough(slept)) {
-    const staying = slept.filter((i) => offered.every((next) => next.includes(seen[i]?.standing?.id ?? '')));
-    return { kind: 'trust', servers: isEnough(staying) ? staying : slept };
-  }
-  // one that was to get back what the others had, and have lost meanwhile, is as empty as they are: all begin anew
-  const blank = find(({ id }) => id === '');
-  return joining.length > 0 && joining.length + blank.length === seen.length
-    ? { kind: 'clear', servers: joining }
-    : null;
-}
-
-function rest(waits: string | null): Step {
-  return { kind: 'rest', waits };
+/** Two competing first configurations can list the same id. The server belongs to the one that it has taken. */
+function isMember(status: Status, { id }: Member, { cluster }: Config): boolean {
+  return status.id === id && status.config?.cluster === cluster;
 }
 
 /**
- * The members with the first of the lost ones under its new id, in its own place; null when that is not known. Another
- * one's it must not be: that one may be away, or just being trusted, and would never get it back.
+ * The newest configuration of the store that most servers belong to. A store other than the known one must account for
+ * most of the seeds, or one wrong URL would lead to another application's store while the right servers are down.
  */
-function replaced(seen: readonly Seen[], ids: readonly string[], lost: readonly number[]): readonly string[] | null {
-  const isAllThere = seen.every(({ standing }) => standing !== null);
-  for (const one of lost) {
-    const { standing, lastId } = seen[one] as Seen & { readonly standing: Standing };
-    const isFree = (id: string): boolean =>
-      ids.includes(id) && seen.every((other, i) => i === one || other.standing?.id !== id);
-    const own = [lastId, ...(isAllThere ? [standing.id, ...ids] : [])].find(isFree);
-    if (own !== undefined) return ids.with(ids.indexOf(own), standing.claim);
+export function newestConfig(statuses: Statuses, seeds: readonly string[], known: Config | null): Config | null {
+  const configs = [...statuses.values()].flatMap(({ config }) => config ?? []);
+  const ofStore = (cluster: string): Config[] => configs.filter((config) => config.cluster === cluster);
+  const hasSeed = ({ cluster, members }: Config, seed: string): boolean =>
+    members.some(({ name }) => name === seed) || statuses.get(seed)?.config?.cluster === cluster;
+  const isOurs = (config: Config): boolean =>
+    config.cluster === known?.cluster || seeds.filter((seed) => hasSeed(config, seed)).length > seeds.length / 2;
+  const [winner] = configs.filter(isOurs).toSorted((a, b) => ofStore(b.cluster).length - ofStore(a.cluster).length);
+  if (winner === undefined) return null;
+  const candidates = [...(known?.cluster === winner.cluster ? [known] : []), ...ofStore(winner.cluster)];
+  return candidates.reduce((newest, config) => (config.epoch > newest.epoch ? config : newest));
+}
+
+export function planStep(statuses: Statuses, seeds: readonly string[], config: Config | null): Step {
+  if (config === null) return planBootstrap(statuses, seeds);
+  const survey = new Survey(statuses, config);
+  if (survey.isEveryServerPresent && !survey.hasData) return planEmptyStore(survey);
+  const late = config.epoch > 1 ? survey.withRole('invited', 'behind') : [];
+  if (late.length > 0) return { kind: 'adopt', config, members: late };
+  return planTransfer(survey) ?? (survey.hasQuorum ? planReplacement(survey) : planRecovery(survey));
+}
+
+/** The members of a configuration, together with the statuses of their servers. */
+class Survey {
+  readonly statuses: Statuses;
+  readonly config: Config;
+
+  constructor(statuses: Statuses, config: Config) {
+    this.statuses = statuses;
+    this.config = config;
   }
-  return null;
+
+  withRole(...roles: readonly Role[]): Member[] {
+    return this.config.members.filter((member) => roles.includes(roleOf(member, this.statuses, this.config)));
+  }
+
+  /** For a member whose server is available. */
+  statusOf({ name }: Member): Status {
+    return this.statuses.get(name) as Status;
+  }
+
+  get isEveryServerPresent(): boolean {
+    return this.withRole('unavailable', 'foreign', 'duplicate').length === 0;
+  }
+
+  get hasData(): boolean {
+    const usable = this.withRole('stranger', 'invited', 'restarted', 'behind', 'incomplete', 'complete');
+    return usable.some((member) => this.statusOf(member).syncedEpoch > 0);
+  }
+
+  get hasQuorum(): boolean {
+    return votersOf(this.statuses, this.config).length >= quorumSize(this.config.size);
+  }
+}
+
+function blocked(reason: Outage): Step {
+  return { kind: 'blocked', reason };
+}
+
+function planBootstrap(statuses: Statuses, seeds: readonly string[]): Step {
+  if ([...statuses.values()].some(({ config }) => config !== null)) return blocked('redis_urls_disagree');
+  const members = seeds.flatMap((seed) => {
+    const status = statuses.get(seed);
+    return status === undefined ? [] : newMember(seed, status.claim, 1);
+  });
+  if (members.length === 0) return blocked('redis_no_quorum');
+  if (new Set(members.map(({ id }) => id)).size < seeds.length) return blocked('redis_bootstrapping');
+  return { kind: 'adopt', config: firstConfig(members), members };
+}
+
+/** No server has ever voted with the data that it has. The first configuration counts once all servers have it. */
+function planEmptyStore(survey: Survey): Step {
+  const { config } = survey;
+  const [invited, joined] = [survey.withRole('invited'), survey.withRole('incomplete')];
+  if (config.epoch === 1 && invited.length + joined.length === config.size)
+    return invited.length > 0 ? { kind: 'adopt', config, members: invited } : { kind: 'complete', members: joined };
+  const used = config.members.map((member) => ({ ...member, id: survey.statusOf(member).id })).filter(({ id }) => id);
+  return used.length > 0 ? { kind: 'clear', members: used } : blocked('redis_majority_lost');
+}
+
+function planTransfer(survey: Survey): Step | null {
+  const incomplete = survey.withRole('incomplete');
+  const [target] = incomplete;
+  if (target === undefined) return null;
+  // A member of the first epoch has nothing to copy. It has only missed some requests.
+  if (survey.config.epoch === 1) return survey.hasData ? { kind: 'complete', members: incomplete } : null;
+  const candidates = [...survey.withRole('complete'), ...incomplete];
+  const progress = candidates.map((member) => ({ ...member, syncedEpoch: survey.statusOf(member).syncedEpoch }));
+  const sources = selectSources(survey.config, progress);
+  return sources && { kind: 'transfer', target, sources };
+}
+
+function planReplacement(survey: Survey): Step {
+  const { members, epoch } = survey.config;
+  const [lost] = survey.withRole('stranger', 'restarted');
+  if (lost !== undefined) {
+    const successor = newMember(lost.name, survey.statusOf(lost).claim, epoch + 1);
+    return { kind: 'propose', members: members.with(members.indexOf(lost), successor) };
+  }
+  // An abandoned proposal would otherwise win at the next failure, and could then remove a second server.
+  const isProposed = survey.withRole('complete').some((member) => survey.statusOf(member).hasProposal);
+  return isProposed ? { kind: 'propose', members } : { kind: 'idle' };
+}
+
+/** A server that is unavailable may have newer data than the files of the others, so this waits for all servers. */
+function planRecovery(survey: Survey): Step {
+  const restarted = survey.withRole('restarted');
+  if (!survey.isEveryServerPresent) return blocked(restarted.length > 0 ? 'redis_recovering' : 'redis_no_quorum');
+  return restarted.length > 0 ? { kind: 'trust', members: restarted } : blocked('redis_majority_lost');
 }

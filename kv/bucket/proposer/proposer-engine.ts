@@ -154,7 +154,7 @@ export class ProposerEngine implements LocalProposer {
       // what may have taken effect before all was lost must not do so again (PROTOCOL.md, 7.9)
       const exposed = isAnew ? [...this.core.running.values()].filter(({ isExposed }) => isExposed) : [];
       for (const operation of exposed) cancelOperation(this.core, operation, this.#effects);
-      this.batches = new Batches(this.#shared, this.#self, config, this.core.number);
+      if (this.#sendElsewhere === null) this.batches = new Batches(this.#shared, this.#self, config, this.core.number);
       stepConfig(this.core, config, connected, now, this.#effects);
     } else {
       for (let place = 0; place < config.members.length; place++) {

@@ -18,6 +18,7 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
   limit('kv/bucket/acceptor/mass-ends', 'LOOKED_BYTES_MAX', '128 * 1024', 1),
   limit('kv/bucket/wire', 'REQUESTS_MAX', '64', 1),
   limit('kv/backends/redis/scripts', 'PAGE_BYTES', '1 << 20', 200),
+  limit('kv/backends/redis/garbage', 'SWEEP_MS', '120_000', 3000),
   limit('kv/membership/transfer-server', 'PAGE_BYTES', '256 * 1024', 100),
   limit('kv/membership/transfer-client', 'KEYS_PER_QUERY', '2000', 2),
   limit('kv/membership/transfer-client', 'FEW_CHANGES', '1000', 0),

@@ -10,7 +10,9 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
 import type * as LocalModule from '../../../kv/bucket/local.ts';
+import type * as RegistersModule from '../../../kv/backends/registers.ts';
 import type * as ScriptsModule from '../../../kv/backends/redis/scripts.ts';
+import type * as RedisModule from '../../../kv/backends/redis/backend.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/coordination/service/messages.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
@@ -44,6 +46,8 @@ export type System = Pick<
   | 'DEFAULT_BUCKET'
 > &
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
+  Pick<typeof RedisModule, 'openRedis'> &
+  Pick<typeof RegistersModule, 'KEEP'> &
   Pick<typeof LocalModule, 'localBucket'> &
   Pick<typeof WireModule, 'pushReply' | 'replyTerm'> &
   Pick<typeof LockMessagesModule, 'LOCK_BUCKET' | 'LOCK_SERVER'> &
@@ -62,6 +66,8 @@ export interface ModuleReplacement {
 const MODULES = [
   'kv/index',
   'kv/bucket/local',
+  'kv/backends/registers',
+  'kv/backends/redis/backend',
   'kv/backends/redis/scripts',
   'kv/bucket/wire',
   'kv/coordination/service/messages',

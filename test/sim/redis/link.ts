@@ -1,113 +1,117 @@
 /**
- * A program's client of one Redis server, and the way between them. Commands and answers keep their order within a
- * connection. What is under way when that breaks, or when the program ends, may still arrive, however late.
+ * The network between one instance and one address, and the `redis` package on top of it. Messages keep their order
+ * within a connection. Commands in flight may still arrive after the connection broke or the instance crashed.
  */
 import type { Life } from '../../../kv/testing/life.ts';
-import type { World } from '../cluster/world.ts';
 import type { Value } from './lua.ts';
 import type { SimulatedRedis } from './server.ts';
+import type { Instance, RedisWorld } from './world.ts';
 
-interface Command {
-  readonly args: readonly string[];
-  resolve(value: Value): void;
-  reject(error: unknown): void;
-}
+type Direction = 'request' | 'reply';
 
-class Connection {
-  /** Whose answers the client waits for. */
-  readonly open: Set<Command> = new Set();
-  readonly run: string;
-  readonly lastMs = { there: 0, back: 0 };
-  /** Nothing more of it arrives. */
-  isCut = false;
-
-  constructor(run: string) {
-    this.run = run;
-  }
-}
-
-const RECONNECT_MS = 50;
-/** So that rounding does not let one overtake the other. */
+/** Keeps rounding from reordering two messages. */
 const GAP_MS = 1e-6;
 
 export class Link {
-  readonly #world: World;
+  readonly world: RedisWorld;
+  readonly instance: Instance;
+  readonly address: string;
+  readonly connections: Set<Connection> = new Set();
+  readonly delayedUntilMs = { request: 0, reply: 0 };
+  downUntilMs = 0;
+
+  constructor(world: RedisWorld, instance: Instance, address: string) {
+    this.world = world;
+    this.instance = instance;
+    this.address = address;
+  }
+
+  delay(direction: Direction, forMs: number): void {
+    this.delayedUntilMs[direction] = Math.max(this.delayedUntilMs[direction], this.world.nowMs + forMs);
+  }
+
+  /** The instance notices after `noticeMs`, and cannot connect for `forMs`. */
+  break(noticeMs: number, forMs: number): void {
+    this.downUntilMs = Math.max(this.downUntilMs, this.world.nowMs + forMs);
+    for (const connection of this.connections) connection.break(noticeMs);
+  }
+}
+
+/** The part of a client of the `redis` package that the backend uses. */
+export class Connection {
+  isOpen = true;
+  readonly #link: Link;
   readonly #life: Life;
   readonly #server: SimulatedRedis;
-  readonly #execute: (args: readonly string[]) => Value;
-  /** Null: commands fail while there is no connection. Else they wait for the next, as clients do by default. */
-  readonly #offline: Command[] | null;
-  readonly #heldMs = { there: 0, back: 0 };
-  #connection: Connection | null = null;
-  #awayMs = 0;
+  readonly #run: string;
+  readonly #lastMs = { request: 0, reply: 0 };
+  #onError: (error: Error) => void = () => undefined;
+  #subscriber: (message: string) => void = () => undefined;
+  #dropsEverything = false;
 
-  constructor(world: World, life: Life, server: SimulatedRedis, execute: (args: readonly string[]) => Value) {
-    this.#world = world;
+  constructor(link: Link, life: Life) {
+    this.#link = link;
     this.#life = life;
-    this.#server = server;
-    this.#execute = execute;
-    this.#offline = world.random.chance(0.5) ? [] : null;
-    this.#connect();
+    this.#server = link.world.serverAt(link.address);
+    this.#run = this.#server.run;
+    link.connections.add(this);
   }
 
-  sendCommand(args: readonly string[]): Promise<unknown> {
-    return new Promise((resolve, reject) => this.#send({ args, resolve, reject }));
+  on(_event: 'error', listener: (error: Error) => void): void {
+    this.#onError = listener;
   }
 
-  /** What is sent that way from now on arrives no sooner than after that time. */
-  hold(way: 'there' | 'back', forMs: number): void {
-    this.#heldMs[way] = Math.max(this.#heldMs[way], this.#world.nowMs + forMs);
+  connect(): Promise<unknown> {
+    const { world, downUntilMs } = this.#link;
+    const isReachable = this.#server.isUp && world.nowMs >= downUntilMs;
+    return isReachable ? this.#request(() => null) : Promise.reject(new Error('ECONNREFUSED'));
   }
 
-  /** The client notices after `noticeMs`, and finds no way for `forMs`. */
-  break(noticeMs: number, forMs: number): void {
-    const connection = this.#connection;
-    this.#awayMs = Math.max(this.#awayMs, this.#world.nowMs + forMs);
-    if (connection === null) return;
-    connection.isCut = this.#world.random.chance(0.5);
-    this.#life.after(noticeMs, '', () => {
-      if (this.#connection !== connection) return;
-      this.#connection = null;
-      for (const command of connection.open) command.reject(new Error('Socket closed unexpectedly'));
-      connection.open.clear();
-      this.#connect();
+  sendCommand(command: readonly string[]): Promise<unknown> {
+    return this.#request(() => this.#link.world.execute(this.#link.instance, this.#server, command));
+  }
+
+  subscribe(_channel: string, listener: (message: string) => void): Promise<unknown> {
+    this.#subscriber = (message) => this.#travel('reply', () => this.#deliver(() => listener(message)));
+    return this.#request(() => (this.isOpen ? this.#server.subscribers.add(this.#subscriber).size : null));
+  }
+
+  disconnect(): Promise<void> {
+    this.isOpen = false;
+    this.#link.connections.delete(this);
+    this.#server.subscribers.delete(this.#subscriber);
+    return Promise.resolve();
+  }
+
+  break(noticeMs: number): void {
+    this.#dropsEverything ||= this.#link.world.random.chance(0.5);
+    this.#life.after(noticeMs, '', () => this.isOpen && this.#onError(new Error('Socket closed unexpectedly')));
+  }
+
+  #request(execute: () => Value): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      if (this.#life.isOver) return;
+      this.#travel('request', () => {
+        if (!this.#server.isUp || this.#server.run !== this.#run) return;
+        const reply = (settle: () => void): void => this.#travel('reply', () => this.#deliver(settle));
+        try {
+          const value = execute();
+          reply(() => resolve(value));
+        } catch (error) {
+          reply(() => reject(error));
+        }
+      });
     });
   }
 
-  #connect(): void {
-    if (!this.#server.isUp || this.#world.nowMs < this.#awayMs)
-      return this.#life.after(RECONNECT_MS, '', () => this.#connect());
-    this.#connection = new Connection(this.#server.run);
-    this.#heldMs.there = this.#heldMs.back = 0;
-    for (const command of this.#offline?.splice(0) ?? []) this.#send(command);
+  #deliver(fn: () => void): void {
+    this.#life.do('', () => this.isOpen && fn());
   }
 
-  #send(command: Command): void {
-    const connection = this.#connection;
-    if (this.#life.isOver) return;
-    if (connection === null)
-      return void (this.#offline?.push(command) ?? command.reject(new Error('The client is offline')));
-    connection.open.add(command);
-    this.#travel(connection, 'there', () => {
-      if (!this.#server.isUp || this.#server.run !== connection.run) return;
-      const answer = this.#answerTo(command);
-      this.#travel(connection, 'back', () => this.#life.do('', () => connection.open.delete(command) && answer()));
-    });
-  }
-
-  #answerTo({ args, resolve, reject }: Command): () => void {
-    try {
-      const value = this.#execute(args);
-      return () => resolve(value);
-    } catch (error) {
-      return () => reject(error);
-    }
-  }
-
-  #travel(connection: Connection, way: 'there' | 'back', arrive: () => void): void {
-    const { nowMs, random, parameters, clockwork } = this.#world;
-    const atMs = Math.max(nowMs + random.between(...parameters.latencyMs), this.#heldMs[way]);
-    connection.lastMs[way] = Math.max(atMs, connection.lastMs[way] + GAP_MS);
-    clockwork.after(connection.lastMs[way] - nowMs, () => connection.isCut || arrive());
+  #travel(direction: Direction, arrive: () => void): void {
+    const { nowMs, random, latencyMs, clockwork } = this.#link.world;
+    const atMs = Math.max(nowMs + random.between(...latencyMs), this.#link.delayedUntilMs[direction]);
+    this.#lastMs[direction] = Math.max(atMs, this.#lastMs[direction] + GAP_MS);
+    clockwork.after(this.#lastMs[direction] - nowMs, () => this.#dropsEverything || arrive());
   }
 }

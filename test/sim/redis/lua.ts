@@ -1,6 +1,5 @@
 /** The scripts that a Redis server is sent, run by a Lua in this process, with the little of Redis that they use. */
 import { createRequire } from 'node:module';
-import { sha1hex } from '../../../kv/backends/redis/scripts.ts';
 
 /** As Redis has its replies: null is `false` in a script. */
 export type Value = string | number | null | readonly Value[];
@@ -45,9 +44,7 @@ let refusal: unknown;
 
 lualib.luaL_openlibs(L);
 define('CALL', (args) => call(args));
-define('DECODE', ([text = '']) => JSON.parse(text) as Value);
-define('SHA1', ([text = '']) => sha1hex(text));
-compile('PRELUDE', 'redis, cjson = { call = CALL, sha1hex = SHA1 }, { decode = DECODE }');
+compile('PRELUDE', 'redis = { call = CALL }');
 run('PRELUDE');
 
 /** `name` stands for the text. Throws what one of its commands throws; what they did before that stays. */

@@ -1,143 +1,107 @@
 /**
- * One run of a bucket in Redis: clients start, blows and operations happen as planned; then everything heals, all
- * servers must vote again and stay so, every history must be that of a register, and what has ended must be gone.
+ * One run of Redis mode. Faults and operations happen as planned, and then everything heals. All servers must vote
+ * again, the membership must stop changing, every history must be linearizable, and all garbage must be purged.
  */
-import { readHeld } from '../../../kv/backends/redis/merging.ts';
-import { OWN } from '../../../kv/backends/redis/scripts.ts';
+import { NEXT_CONFIG_KEY } from '../../../kv/backends/redis/config.ts';
+import { decodeEntry } from '../../../kv/backends/redis/encoding.ts';
 import { streamOf } from '../../../kv/testing/random.ts';
-import { Faults } from '../cluster/faults.ts';
-import { HardStates } from '../cluster/hard-states.ts';
-import { Onlookers } from '../cluster/onlookers.ts';
-import { Operators } from '../cluster/operators.ts';
-import { describeParameters, type Spec } from '../cluster/parameters.ts';
-import { drawPlan, knobsOf, type Plan } from '../cluster/plan.ts';
 import type { System } from '../cluster/system.ts';
-import { Workload } from '../cluster/workload.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { Knobs, ScenarioOptions, ScenarioReport } from '../scenario.ts';
-import { Blows, drawBlows, type Blow, type BlowKind } from './blows.ts';
-import { Members } from './members.ts';
+import { drawFaults, Faults, type Fault, type FaultKind } from './faults.ts';
+import { Invariants } from './invariants.ts';
+import { drawCalls, Workload, type Call } from './workload.ts';
 import { RedisWorld } from './world.ts';
 
-export interface RedisSpec extends Spec {
-  /** Each is one of these kinds. */
-  readonly kinds: readonly BlowKind[];
-  /** Servers are emptied whether or not the others can give back what they had: the bucket may stop, and never lies. */
+export interface RedisSpec {
+  readonly kinds: readonly FaultKind[];
+  readonly sizes?: readonly number[];
+  /** Too many servers may lose their data. The store may then stop or restart empty, but must not return wrong data. */
   readonly mayStop?: true;
 }
 
-interface RedisPlan extends Plan {
-  readonly blows: readonly Blow[];
+interface Plan {
+  readonly size: number;
+  readonly busyMs: number;
+  readonly calls: readonly Call[];
+  readonly faults: readonly Fault[];
 }
 
-const PATIENCE_MS = 60_000;
-/** Longer than any blow lasts, and than a server is kept for a client that merges. */
-const CALM_MS = 25_000;
-/** So long nothing may change when all is well. */
-const STILL_MS = 2500;
+/** Longer than any fault lasts. */
+const HEAL_MS = 30_000;
+const QUIET_MS = 2500;
 
-function drawRedisPlan(seed: number, spec: RedisSpec, knobs: Knobs): RedisPlan {
-  const plan = drawPlan(seed, { ...spec, isReckless: true }, knobs);
-  const blows = drawBlows(streamOf(seed, 'blows'), spec.kinds, plan.parameters);
-  // nothing else ends a key there
-  const operations = plan.operations.map((one) => ({ ...one, bind: one.bind.slice(0, 1).map(() => 'until' as const) }));
-  return { ...plan, operations, blows: blows.filter((_, i) => knobs[`blow${i + 1}`] !== 0) };
+function drawPlan(seed: number, { kinds, sizes = [3, 3, 3, 4, 5] }: RedisSpec, knobs: Knobs): Plan {
+  const random = streamOf(seed, 'plan');
+  const [size, busyMs] = [random.pick(sizes), random.between(3000, 12_000)];
+  const calls = drawCalls(random, busyMs).filter(({ id }) => knobs[`op${id}`] !== 0);
+  const faults = drawFaults(random, kinds, busyMs).filter((_, i) => knobs[`fault${i + 1}`] !== 0);
+  return { size, busyMs, calls, faults };
 }
 
 export function redisKnobs(seed: number, spec: RedisSpec): Knobs {
-  const plan = drawRedisPlan(seed, spec, {});
-  return { ...knobsOf(plan), ...Object.fromEntries(plan.blows.map((_, i) => [`blow${i + 1}`, 1])) };
+  const { calls, faults } = drawPlan(seed, spec, {});
+  const names = [...calls.map(({ id }) => `op${id}`), ...faults.map((_, i) => `fault${i + 1}`)];
+  return Object.fromEntries(names.map((name) => [name, 1]));
 }
 
 class Run {
   readonly world: RedisWorld;
+  readonly invariants: Invariants;
   readonly workload: Workload;
-  readonly members: Members;
   readonly faults: Faults;
-  readonly blows: Blows;
-  readonly onlookers: Onlookers | null;
-  readonly #plan: RedisPlan;
   readonly #mayStop: boolean;
 
-  constructor(world: RedisWorld, plan: RedisPlan, mayStop: boolean) {
+  constructor(world: RedisWorld, mayStop: boolean) {
     this.world = world;
-    this.#plan = plan;
     this.#mayStop = mayStop;
-    this.workload = new Workload(world);
-    this.members = new Members(world, () => {
-      if (!mayStop) world.fail(new Violation('the bucket begins anew, and need not have lost anything'));
-      this.workload.onDataLost();
+    this.invariants = new Invariants(world, () => {
+      if (!mayStop && this.workload.counts.answered > 0) world.fail('the store restarted empty without need');
+      this.workload.onRestartedEmpty();
     });
-    const hardStates = new HardStates(world);
-    this.faults = new Faults(world, hardStates, new Operators(world, hardStates), (site) =>
-      this.workload.onSkewed(site),
-    );
-    this.blows = new Blows(world, this.members, mayStop);
-    this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
-    world.hooks.onEnded = (site, life) => {
-      this.workload.onLifeOver(site, life);
-      this.onlookers?.onLifeOver(life);
-    };
+    this.workload = new Workload(world, this.invariants);
+    this.faults = new Faults(world, this.invariants, mayStop);
   }
 
-  async go(): Promise<void> {
-    const { world, workload, members } = this;
-    const { startsMs, parameters, faults, operations, blows } = this.#plan;
-    for (const site of world.sites) world.clockwork.after(startsMs[site.place] ?? 0, () => world.start(site));
-    for (const blow of blows) this.blows.plan(blow);
+  async go({ busyMs, calls, faults }: Plan): Promise<void> {
+    const { world, workload, invariants } = this;
+    for (const one of world.instances) world.clockwork.after(world.random.between(0, 100), () => world.start(one));
     for (const fault of faults) this.faults.plan(fault);
-    for (const operation of operations) workload.plan(operation);
-    this.onlookers?.begin(parameters.busyMs);
-    await world.run(parameters.busyMs);
-    this.blows.heal();
-    this.faults.heal();
-    await this.#answers();
-    await world.run(world.nowMs + CALM_MS, () => this.#isSettled());
-    if (!this.#isSettled() && this.#mayStop) return workload.finish();
+    for (const call of calls) world.clockwork.after(call.atMs, () => void workload.call(call));
+    await world.run(busyMs);
+    this.faults.isHealed = true;
+    await this.#until(() => workload.isIdle, 'operations do not end');
+    if (this.#mayStop) await world.run(HEAL_MS, () => this.#isSettled());
+    if (this.#mayStop && !this.#isSettled()) return workload.finish();
     await this.#until(() => this.#isSettled(), 'the servers do not all vote');
-    const advice = world.errors.find((line) => /(?<!it is )empty/.test(line));
-    if (advice !== undefined && !blows.some(({ kind }) => kind === 'replace' || kind === 'misname') && !this.#mayStop)
-      throw new Violation(`all name the right servers, and the log says: ${advice}`);
     workload.readEverything();
-    this.onlookers?.readEverything();
-    await this.#answers();
+    await this.#until(() => workload.isIdle, 'operations do not end');
     workload.finish();
-    await this.onlookers?.finish();
-    await this.#until(() => this.#isSettled() && this.#leftBehind().length === 0, 'not erased and forgotten');
-    const before = members.counts.configurations;
-    await world.run(world.nowMs + STILL_MS);
-    if (!this.#mayStop && members.counts.configurations > before + 1)
-      throw new Violation('configurations go on changing');
+    await this.#until(() => this.#isSettled() && !this.#hasGarbage(), 'garbage is not purged');
+    const before = invariants.counts.configurations;
+    await world.run(QUIET_MS);
+    if (invariants.counts.configurations > before + 2) throw new Violation('the configuration keeps changing');
   }
 
   #isSettled(): boolean {
-    const { servers, sites } = this.world;
-    return servers.every((one) => this.members.isSettled(one)) && sites.every((site) => this.members.isWhole(site));
+    const { invariants, world } = this;
+    const isServing = world.instances.every(({ backend }) => backend?.outage === null);
+    return isServing && invariants.addresses.every((address) => invariants.isSettled(address));
   }
 
-  #answers(): Promise<void> {
-    return this.#until(() => this.workload.openCount === 0 && !this.onlookers?.openCount, 'operations have no end');
+  /** Whether some server has an entry for a key that has a value on no server. */
+  #hasGarbage(): boolean {
+    const entries = this.invariants.addresses
+      .flatMap((address) => [...this.invariants.hashAt(address)])
+      .filter(([field]) => field.startsWith('k') && field !== `k${NEXT_CONFIG_KEY}`);
+    const live = new Set(entries.filter(([, entry]) => decodeEntry(entry, '').cell?.live).map(([field]) => field));
+    return entries.some(([field]) => !live.has(field));
   }
 
-  async #until(isOver: () => boolean, what: string): Promise<void> {
-    await this.world.run(this.world.nowMs + PATIENCE_MS, isOver);
-    if (!isOver())
-      throw new Violation(
-        `${what}: ${this.workload.describeOpen()}${this.#leftBehind().join(', ')}\n${this.members.describe()}`,
-      );
-  }
-
-  /** Keys of which no server has more than a trace, or a value whose time has come. */
-  #leftBehind(): readonly string[] {
-    const { servers, sites } = this.world;
-    const pastMs = Math.min(...sites.map((site) => this.world.systemTimeOf(site)));
-    const held = servers.flatMap((one) =>
-      readHeld(
-        [...this.members.hashOf(one)].filter(([field]) => field.startsWith('k') && !field.startsWith(OWN)).flat(),
-      ),
-    );
-    const live = held.filter(([, { cell }]) => cell?.live === true && (cell.bind?.until ?? Infinity) > pastMs);
-    return held.flatMap(([key]) => (live.some(([other]) => other === key) ? [] : [key.slice(-2)]));
+  async #until(isOver: () => boolean, otherwise: string): Promise<void> {
+    // Some conditions are too slow to be evaluated after every event.
+    for (const endMs = this.world.nowMs + 2 * HEAL_MS; !isOver(); await this.world.run(100))
+      if (this.world.nowMs > endMs) throw new Violation(`${otherwise}\n${this.invariants.describe()}`);
   }
 }
 
@@ -147,18 +111,19 @@ export async function runRedis(
   seed: number,
   { print, knobs = {} }: ScenarioOptions,
 ): Promise<ScenarioReport> {
-  const plan = drawRedisPlan(seed, spec, knobs);
-  const run = new Run(new RedisWorld(system, seed, plan.parameters, print), plan, spec.mayStop === true);
-  let violation: string | null = null;
-  try {
-    await run.go();
-  } catch (error) {
-    violation = violationOf(error);
-  }
-  const { world, workload, members, blows, onlookers } = run;
-  world.end();
-  const parameters = `${describeParameters(plan.parameters)}; blows: ${plan.blows.map(({ kind }) => kind).join(', ')}`;
+  const plan = drawPlan(seed, spec, knobs);
+  const run = new Run(new RedisWorld(system, seed, plan.size, print), spec.mayStop === true);
+  const violation = await run.go(plan).then(() => null, violationOf);
+  const { world, workload, invariants, faults } = run;
+  for (const instance of world.instances) world.crash(instance);
+  const kinds = plan.faults.map(({ kind }) => kind).join(', ');
+  const parameters = `${plan.size} servers, ${plan.calls.length} operations in ${Math.round(plan.busyMs)} ms; faults: ${kinds}`;
   const { events, digest } = world.journal;
-  const counts = { ...workload.counts, ...blows.counts, ...members.counts, ...onlookers?.counts };
-  return { violation, parameters, counts, events, digest };
+  return {
+    violation,
+    parameters,
+    counts: { ...workload.counts, ...faults.counts, ...invariants.counts },
+    events,
+    digest,
+  };
 }

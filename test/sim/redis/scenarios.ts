@@ -1,19 +1,11 @@
-/** The simulations of buckets in Redis, by what happens to the servers. */
+/** The simulations of Redis mode, by what happens to the servers. */
 import { loadFor } from '../cluster/scenarios.ts';
 import type { Scenario } from '../scenario.ts';
 import { redisKnobs, runRedis, type RedisSpec } from './run.ts';
 
-const WAYS = ['break', 'hold', 'holdAll', 'pause', 'refuse', 'crash'] as const;
+const TRANSIENT = ['break', 'delay', 'delayAll', 'pause', 'partition', 'refuse', 'crash', 'freeze'] as const;
 
-function createScenario(name: string, about: string, given: RedisSpec): Scenario {
-  const spec: RedisSpec = {
-    sizes: [3, 3, 3, 5],
-    busyMs: [3000, 12_000],
-    operations: [30, 120],
-    keys: [2, 4, 6],
-    bound: [0, 0, 0.5],
-    ...given,
-  };
+function createScenario(name: string, about: string, spec: RedisSpec): Scenario {
   return {
     name: `redis/${name}`,
     about,
@@ -24,36 +16,21 @@ function createScenario(name: string, about: string, given: RedisSpec): Scenario
 }
 
 export const REDIS_SCENARIOS: readonly Scenario[] = [
-  createScenario('restarts', 'Redis servers that restart with their files, however many and whenever', {
-    kinds: ['restart', 'restart', 'restart', 'restart', 'blackout', ...WAYS],
-    faults: { freeze: [0, 2], skew: [0, 1], kill: [0, 2] },
+  createScenario('restarts', 'any number of Redis servers restart with their files at any time', {
+    kinds: ['restart', 'restart', 'restart', 'restart', 'blackout', ...TRANSIENT],
   }),
-  createScenario(
-    'losses',
-    'Redis servers that are emptied, restored or cloned, as far as the others can make up for it',
-    {
-      kinds: ['flush', 'flush', 'lose', 'backup', 'clone', 'restart', 'restart', 'restart', 'blackout', ...WAYS],
-      faults: { freeze: [0, 2] },
-    },
-  ),
-  createScenario('rollouts', 'clients that name a new Redis server in the place of another, or a wrong one', {
-    kinds: ['replace', 'replace', 'misname', 'misname', 'flush', 'restart', 'restart', 'restart', ...WAYS],
+  createScenario('losses', 'a minority of the Redis servers is emptied, restored from a backup or cloned', {
+    kinds: ['flush', 'flush', 'lose', 'backup', 'clone', 'restart', 'restart', 'restart', 'blackout', ...TRANSIENT],
   }),
-  createScenario(
-    'onlookers',
-    'clients that list and watch keys, while Redis servers are late, restart and are emptied',
-    {
-      hasOnlookers: true,
-      sizes: [3],
-      operations: [0, 0],
-      busyMs: [2000, 4000],
-      kinds: ['restart', 'flush', ...WAYS],
-      faults: { kill: [0, 2] },
-    },
-  ),
-  createScenario('ruin', 'Redis servers of which too many are emptied, or all: the bucket stops or begins anew', {
-    kinds: ['flushAll', 'flushAll', 'flush', 'lose', 'restart', 'restart', 'replace', 'misname', ...WAYS],
-    faults: { freeze: [0, 2] },
+  createScenario('resizes', 'Redis servers are added and removed while others restart or are emptied', {
+    kinds: ['add', 'add', 'add', 'remove', 'remove', 'remove', 'remove', 'restart', 'flush', 'partition', ...TRANSIENT],
+    sizes: [3, 4, 5, 5],
+  }),
+  createScenario('wrong-urls', 'instances start with the URL of a Redis server that holds another store', {
+    kinds: ['wrongUrl', 'wrongUrl', 'wrongUrl', 'flush', 'restart', 'restart', 'blackout', ...TRANSIENT],
+  }),
+  createScenario('majority-lost', 'most or all Redis servers are emptied, so the store stops or restarts empty', {
+    kinds: ['flushAll', 'flushAll', 'flush', 'lose', 'restart', 'restart', ...TRANSIENT],
     mayStop: true,
   }),
 ];

@@ -1,14 +1,14 @@
 /**
- * A Redis server under virtual time: the commands that a bucket uses, and its scripts as they are. All that it answers
- * is in its files. `redis.int.test.ts` holds it against a real one.
+ * A Redis server under virtual time, with the commands that the backend uses. It runs the real scripts, and every write
+ * is durable at once. redis.int.test.ts compares it with a real server.
  */
-import { sha1hex } from '../../../kv/backends/redis/scripts.ts';
+import { createHash } from 'node:crypto';
 import { streamOf, type Random } from '../../../kv/testing/random.ts';
 import { runScript, type Value } from './lua.ts';
 
 type Hash = Map<string, string>;
 
-/** What is in its files, but for the keys that end by themselves. */
+/** The hashes in its append-only file. */
 export type Files = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
 const SETTINGS: Readonly<Record<string, string>> = {
@@ -18,7 +18,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'maxmemory-policy': 'noeviction',
 };
 const WRITES = ['SET', 'DEL', 'HSET', 'HDEL'];
-/** A walk through a hash takes so many pages, whatever it asks for: Redis promises nothing else. */
+/** A scan takes this many calls, whatever count it asks for. */
 const PAGES = 3;
 
 export class SimulatedRedis {
@@ -26,13 +26,14 @@ export class SimulatedRedis {
   isUp = false;
   /** As when its disk is full. */
   isRefusing = false;
+  readonly subscribers: Set<(message: string) => void> = new Set();
   readonly #random: Random;
   readonly #clock: () => number;
   #hashes: Map<string, Hash> = new Map();
   readonly #texts: Map<string, { readonly text: string; readonly untilMs: number }> = new Map();
   readonly #scripts: Map<string, string> = new Map();
 
-  /** `clock`: milliseconds since 1970. */
+  /** `clock` returns milliseconds. */
   constructor(random: Random, clock: () => number) {
     this.#random = random;
     this.#clock = clock;
@@ -42,6 +43,7 @@ export class SimulatedRedis {
   begin(): void {
     this.run = Array.from({ length: 8 }, () => this.#random.below(16).toString(16)).join('');
     this.#scripts.clear();
+    this.subscribers.clear();
     this.isUp = true;
   }
 
@@ -49,7 +51,7 @@ export class SimulatedRedis {
     return this.#hashes;
   }
 
-  /** It has a copy of these from now on, and nothing else. */
+  /** Replaces all data with a copy of these files. */
   restore(files: Files): void {
     this.#hashes = structuredClone(files) as Map<string, Hash>;
     this.#texts.clear();
@@ -60,7 +62,7 @@ export class SimulatedRedis {
     if (this.isRefusing && WRITES.includes(command)) throw new Error('MISCONF Errors writing to the AOF file');
     switch (command) {
       case 'EVAL': {
-        const sha = sha1hex(key);
+        const sha = createHash('sha1').update(key).digest('hex');
         this.#scripts.set(sha, key);
         return this.#evaluate(sha, args);
       }
@@ -70,8 +72,9 @@ export class SimulatedRedis {
         return `run_id:${this.run}\r\ncluster_enabled:0\r\nrole:master\r\n`;
       case 'CONFIG':
         return [args[0] ?? '', SETTINGS[args[0] ?? ''] ?? ''];
-      case 'TIME':
-        return [String(Math.floor(this.#clock() / 1000)), String(Math.floor((this.#clock() % 1000) * 1000))];
+      case 'PUBLISH':
+        for (const subscriber of this.subscribers) subscriber(args[0] ?? '');
+        return 0;
       case 'SET':
         return this.#set(key, args);
       case 'DEL':

@@ -1,78 +1,143 @@
-/**
- * Machines that each have a Redis server, and a program that is a client of all of them. The programs know nothing of
- * each other. A server has the clock of its machine, and starts and ends by itself.
- */
-import { SCRIPTS, type ScriptName } from '../../../kv/backends/redis/scripts.ts';
-import type { Life } from '../../../kv/testing/life.ts';
+/** Simulated Redis servers, and instances that run the real backend against them under virtual time. */
+import type { BackendHost } from '../../../kv/backends/backend.ts';
+import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
+import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
+import { Clockwork } from '../../../kv/testing/clockwork.ts';
+import { Journal } from '../../../kv/testing/journal.ts';
+import { Life, type Machine } from '../../../kv/testing/life.ts';
 import { Random } from '../../../kv/testing/random.ts';
-import type { Parameters } from '../cluster/parameters.ts';
-import type { QuorateOptions, System } from '../cluster/system.ts';
-import { World, type Site } from '../cluster/world.ts';
-import { Link } from './link.ts';
+import type { Self, System } from '../cluster/system.ts';
+import { Violation } from '../invariants.ts';
+import { Connection, Link } from './link.ts';
 import type { Value } from './lua.ts';
 import { SimulatedRedis } from './server.ts';
 
-/** A server has run a script for the program of a machine. */
-export type OnScript = (name: ScriptName, site: Site, server: SimulatedRedis) => void;
+export const NAMESPACE = 'sim';
+const INSTANCES = 3;
 
-export class RedisWorld extends World {
-  /** The bucket's. */
-  readonly servers: SimulatedRedis[];
-  /** By machine: what its next program names instead of those. */
-  readonly misnamed: Map<Site, readonly SimulatedRedis[]> = new Map();
-  readonly listeners: Set<OnScript> = new Set();
-  /** Of the program that ran last on each machine, to each server. */
-  readonly links: (readonly Link[])[] = this.sites.map(() => []);
-  /** What the programs have logged as errors. */
-  readonly errors: string[] = [];
-  readonly #names: ReadonlyMap<string, ScriptName>;
+export interface Instance extends Machine {
+  life: Life | null;
+  /** Null while the instance starts or is down. */
+  backend: RedisBackend | null;
+  /** By address. */
+  readonly links: Map<string, Link>;
+}
 
-  constructor(system: System, seed: number, parameters: Parameters, print: ((line: string) => void) | null) {
-    super(system, seed, parameters, print);
-    this.servers = this.sites.map((site) => this.createServer(site));
-    const names = Object.keys(SCRIPTS) as ScriptName[];
-    this.#names = new Map(names.flatMap((name) => Object.values(system.SCRIPTS[name]).map((text) => [text, name])));
-  }
+export type ScriptListener = (name: ScriptName, instance: Instance, server: SimulatedRedis) => void;
 
-  createServer(site: Site): SimulatedRedis {
-    return new SimulatedRedis(new Random(this.random.word()), () => this.systemTimeOf(site));
-  }
+export class RedisWorld {
+  readonly system: System;
+  readonly clockwork: Clockwork = new Clockwork();
+  readonly journal: Journal;
+  readonly random: Random;
+  readonly latencyMs: readonly [least: number, most: number];
+  readonly instances: readonly Instance[];
+  /** By address. It includes servers that were removed or not added yet. */
+  readonly servers: Map<string, SimulatedRedis> = new Map();
+  /** Called after a server has run a script. */
+  readonly listeners: Set<ScriptListener> = new Set();
+  /** The `redis` option of the next instance that starts. */
+  urls: readonly string[];
+  readonly #scriptNames: ReadonlyMap<string, ScriptName>;
+  #failure: Error | null = null;
 
-  /** `s0` is none of the bucket's. */
-  nameOf(server: SimulatedRedis): string {
-    return `s${this.servers.indexOf(server) + 1}`;
-  }
-
-  override note(place: number, what: string, detail = ''): void {
-    if (what === 'error') this.errors.push(detail);
-    super.note(place, what, detail);
-  }
-
-  protected override optionsOf(site: Site): QuorateOptions {
-    const { place, life } = site;
-    const links = (this.misnamed.get(site) ?? this.servers).map(
-      (server) => new Link(this, life as Life, server, (args) => this.#execute(site, server, args)),
+  constructor(system: System, seed: number, size: number, print: ((line: string) => void) | null) {
+    this.system = system;
+    this.journal = new Journal(print);
+    this.random = new Random(seed);
+    this.latencyMs = this.random.pick([
+      [0.05, 0.5],
+      [0.1, 3],
+      [1, 15],
+    ] as const);
+    this.urls = Array.from({ length: size }, () => this.addServer());
+    this.instances = Array.from({ length: INSTANCES }, (_, place) => {
+      const clock = { skewMs: this.random.between(-5000, 5000), rate: 1, lateMs: 0 };
+      const disk = { folders: new Map(), fullDisk: 0, diskBackMs: 0 };
+      return { name: `i${place + 1}`, place, ...clock, ...disk, life: null, backend: null, links: new Map() };
+    });
+    const scripts = Object.entries(system.SCRIPTS);
+    this.#scriptNames = new Map(
+      scripts.flatMap(([name, { sha, text }]) => [sha, text].map((s) => [s, name as ScriptName])),
     );
-    this.links[place] = links;
-    this.misnamed.delete(site);
-    return { clusterSize: 1, peers: [site.name], locks: false };
   }
 
-  #execute(site: Site, server: SimulatedRedis, args: readonly string[]): Value {
-    const name = this.#names.get(args[1] ?? '');
-    const answer = server.execute(args);
-    if (name === undefined) return answer;
-    this.note(site.place, `${this.nameOf(server)} ${name}`, `${shorten(args.slice(4))} -> ${shorten(answer)}`);
-    try {
-      for (const listener of this.listeners) listener(name, site, server);
-    } catch (error) {
-      this.fail(error as Error); // the client would take it for the server's answer
-    }
-    return answer;
+  get nowMs(): number {
+    return this.clockwork.nowMs;
+  }
+
+  /** Starts an empty server at a new address. */
+  addServer(): string {
+    const address = `redis://s${this.servers.size + 1}:6379`;
+    this.servers.set(address, new SimulatedRedis(new Random(this.random.word()), () => this.nowMs));
+    return address;
+  }
+
+  serverAt(address: string): SimulatedRedis {
+    return this.servers.get(address) as SimulatedRedis;
+  }
+
+  linkOf(instance: Instance, address: string): Link {
+    const link = instance.links.get(address) ?? new Link(this, instance, address);
+    instance.links.set(address, link);
+    return link;
+  }
+
+  /** Stops the run at the next event. */
+  fail(message: string): void {
+    this.#failure ??= new Violation(message);
+  }
+
+  async run(forMs: number, isOver: () => boolean = () => false): Promise<void> {
+    await this.clockwork.run(this.nowMs + forMs, () => this.#failure !== null || isOver());
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  note(place: number, what: string, detail = ''): void {
+    this.journal.note(this.nowMs, place, what, detail);
+  }
+
+  start(instance: Instance, urls: readonly string[] = this.urls): void {
+    if (instance.life !== null) return;
+    const { clockwork, journal } = this;
+    const life = new Life({ machine: instance, clockwork, journal, seed: this.random.word(), saveMs: () => 0 });
+    instance.life = life;
+    const createClient = ({ url }: { url: string }): Connection => new Connection(this.linkOf(instance, url), life);
+    const host: BackendHost = {
+      env: life.env,
+      namespace: NAMESPACE,
+      load: () => Promise.resolve({ createClient }),
+      onOutageChange: () => this.note(instance.place, 'outage', instance.backend?.outage ?? 'none'),
+      onDataLost: () => this.note(instance.place, 'data lost'),
+      warn: (detail) => this.note(instance.place, 'warn', detail),
+    };
+    // The proposer uses its process only to exit after an internal error.
+    const self = { signal: { aborted: false }, exit: (_: unknown, why: unknown) => this.fail(`exit: ${String(why)}`) };
+    this.system.openRedis(urls, host, self as unknown as Self).then(
+      (backend) => life.isOver || (instance.backend = backend),
+      (error: unknown) => this.fail(`${instance.name} did not start: ${String(error)}`),
+    );
+  }
+
+  crash(instance: Instance): void {
+    this.note(instance.place, 'crashes');
+    instance.life?.end();
+    instance.life = instance.backend = null;
+    for (const { connections } of instance.links.values()) for (const one of connections) void one.disconnect();
+  }
+
+  execute(instance: Instance, server: SimulatedRedis, command: readonly string[]): Value {
+    const reply = server.execute(command);
+    const name = this.#scriptNames.get(command[1] ?? '');
+    if (name === undefined) return reply;
+    const number = [...this.servers.values()].indexOf(server) + 1;
+    this.note(instance.place, `s${number} ${name}`, `${shorten(command.slice(4))} -> ${shorten(reply)}`);
+    for (const listener of this.listeners) listener(name, instance, server);
+    return reply;
   }
 }
 
-/** Without the zeros that give numbers their width. */
+/** Leaves out the zeros that give numbers their width. */
 function shorten(value: Value): string {
   return JSON.stringify(value).replace(/0{4,}/g, '.');
 }

@@ -7,12 +7,11 @@ import { settleDisputes, type Newest } from '../../../../kv/bucket/disputes.ts';
 import { Feed, Learned } from '../../../../kv/bucket/learner/learner.ts';
 import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../../../kv/bucket/listing.ts';
 import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
-import { entryText, readHeadText } from '../../../../kv/backends/redis/texts.ts';
 import { Prefixes, selectsOf, type Selector } from '../../../../kv/server/selector.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { encodeKey } from '../../../../kv/key.ts';
 import { presentScheduler } from '../../../../kv/server/scheduler.ts';
-import { makeCell, NOTHING_HELD, TOMBSTONE } from '../../../../kv/paxos/change.ts';
+import { NOTHING_HELD } from '../../../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/testing/index.ts';
 import { LOOKS_AT_ONCE } from '../../../../kv/bucket/looks.ts';
@@ -224,13 +223,6 @@ test('a list does not take part in writes that are under way', () =>
     await Promise.all(writers);
     assert.ok(eachMs < 150, `${eachMs} ms`);
   }));
-
-test('what a Redis server lists says that it is chosen, so that it need not be read', () => {
-  const acceptedAt = { epoch: 2, round: 3, proposer: 4 };
-  const entry = { ...NOTHING_HELD, promised: acceptedAt, acceptedAt, cell: makeCell(TOMBSTONE, null, acceptedAt) };
-  const { chosen, acceptedEpoch } = readHeadText(entryText({ ...entry, chosen: true, acceptedEpoch: 2, seen: null }));
-  assert.deepEqual([chosen, acceptedEpoch], [true, 2]);
-});
 
 test('a list that is given too little time is not empty', () =>
   simulate({ nodes: 3, seeds: 1, latencyMs: [10, 20], storage: 'memory' }, async ({ nodes: [n1] }) => {

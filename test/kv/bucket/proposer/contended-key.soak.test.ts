@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/local.ts';
-import { outcomeOf } from '../../../../kv/backends/redis/upkeep.ts';
+import type { Settled } from '../../../../kv/bucket/requests.ts';
 import { kv, locks, PaxosKV, Paxtor, Versions, withLock, type StoreError } from '../../../../kv/index.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
@@ -123,11 +123,12 @@ test('a node does not collect a key while it changes it', () =>
       const key = canonicalKey('key');
       const proposer = localBucket(innerOf(self).scheduler, 'PaxosKV')?.proposer ?? assert.fail();
       await kv.set('key', 1);
+      const collect = (): Promise<Settled> => new Promise((tag) => proposer.run(createCollect(key, { tag })));
       const deleted = kv.delete('key');
       await sleep(1);
-      assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'gave_up');
+      assert.equal((await collect()).kind, 'gave_up');
       await deleted;
-      assert.equal((await outcomeOf(proposer, createCollect(key))).kind, 'ok');
+      assert.equal((await collect()).kind, 'ok');
     }),
   ));
 

@@ -1,0 +1,187 @@
+/** The `Backend` of Redis mode. Independent Redis or Valkey servers are the acceptors, and each instance proposes. */
+import type { Env, Self } from '../../../runtime/index.ts';
+import { renderError, sleep } from '../../../runtime/internal.ts';
+import { StoreError } from '../../errors.ts';
+import { TIMEOUT_MS_DEFAULT } from '../../operations/kv-options.ts';
+import type { Done } from '../../operations/results.ts';
+import {
+  createChange,
+  createCollect,
+  createRead,
+  type Operation,
+  type OperationSettings,
+} from '../../paxos/operation.ts';
+import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
+import { changeOfCell, registerOf, type Applied } from '../paxos.ts';
+import type {
+  BackendOptions,
+  ChangeResult,
+  HintListener,
+  RegisterChange,
+  RegisterKey,
+  Versioned,
+} from '../registers.ts';
+import type { RedisAcceptor } from './acceptor.ts';
+import { loadClient, type CreateClient } from './clients.ts';
+import { REDIS_ERRORS, redisError } from './error-messages.ts';
+import { GarbageCollector } from './garbage.ts';
+import { Hints } from './hints.ts';
+import { scanQuorum } from './listing.ts';
+import { Membership } from './membership.ts';
+import { RedisProposer } from './proposer.ts';
+import { ServerPool } from './server-pool.ts';
+import { ServerUrls } from './urls.ts';
+
+const RETRY_MS = 50;
+const READS_AT_ONCE = 64;
+
+/**
+ * Resolves even if servers are down. Rejects with `badarg`, `module_not_found` and `redis_settings`. `self` is the
+ * process that owns the backend, and exits if the proposer has an internal error.
+ */
+export async function openRedis(urls: readonly string[], host: BackendHost, self: Self): Promise<RedisBackend> {
+  const backend = new RedisBackend(new ServerUrls(urls), await loadClient(host), host, self);
+  try {
+    await backend.start();
+  } catch (error) {
+    backend.close();
+    throw error;
+  }
+  return backend;
+}
+
+export class RedisBackend implements Backend {
+  readonly #env: Env;
+  readonly #urls: ServerUrls;
+  readonly #hints: Hints;
+  readonly #proposer: RedisProposer;
+  readonly #membership: Membership;
+  readonly #garbage: GarbageCollector;
+  #isClosed = false;
+
+  constructor(urls: ServerUrls, createClient: CreateClient, host: BackendHost, self: Self) {
+    const { env, namespace } = host;
+    this.#env = env;
+    this.#urls = urls;
+    this.#hints = new Hints(env, (message) => this.#voters()[0]?.server.publish(message));
+    const pool = new ServerPool({
+      env,
+      namespace,
+      createClient: (address, onError) => createClient(urls.withCredentials(address).href, onError),
+      onMessage: (message) => this.#hints.receive(message),
+      onFailure: () => {
+        this.#membership.updateView();
+        this.#membership.pollSoon();
+      },
+    });
+    this.#proposer = new RedisProposer(env, self, () => this.#membership.pollSoon());
+    this.#membership = new Membership(host, pool, urls.addresses, this.#proposer);
+    this.#garbage = new GarbageCollector(env, {
+      acceptors: () => (this.#membership.voters.length === this.servers.length ? this.#membership.voters : []),
+      purge: (key) => this.#proposer.run(createCollect(key, { deadlineMs: env.now() + TIMEOUT_MS_DEFAULT })),
+    });
+  }
+
+  get outage(): string | null {
+    return this.#membership.outage;
+  }
+
+  /** The addresses of the current servers. Empty until one of them has answered. */
+  get servers(): string[] {
+    return this.#membership.config?.members.map(({ name }) => name) ?? [];
+  }
+
+  start(): Promise<void> {
+    return this.#membership.start();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#garbage.close();
+    this.#proposer.close();
+    this.#membership.close();
+  }
+
+  async read(key: RegisterKey, options: BackendOptions = {}): Promise<Versioned | null> {
+    const done = await this.#run((settings) => createRead(key, settings), options);
+    return done.kind === 'ok' ? registerOf(done.cell) : null;
+  }
+
+  async change(key: RegisterKey, change: RegisterChange, options: BackendOptions = {}): Promise<ChangeResult> {
+    const done = await this.#run((settings) => createChange(key, changeOfCell(change), settings), options);
+    const applied = done.result as Applied;
+    if ('error' in applied) throw applied.error;
+    this.#garbage.onChanged(key, applied.current !== null);
+    // If the key was overwritten before the reply, the newer write has its own hint.
+    if (applied.isWritten && done.kind === 'ok' && done.cell !== null) this.#hints.announce(key, done.cell);
+    return applied;
+  }
+
+  list(prefix: RegisterKey): AsyncIterable<ListedRegister> {
+    return listByPages(this, prefix);
+  }
+
+  async page(prefix: RegisterKey, from: string): Promise<Page> {
+    const { keys, cursor } = await this.#scan(prefix, from);
+    const registers: ListedRegister[] = [];
+    for (let at = 0; at < keys.length; at += READS_AT_ONCE) {
+      const reads = keys.slice(at, at + READS_AT_ONCE).map(async (key) => ({ key, found: await this.read(key) }));
+      for (const { key, found } of await Promise.all(reads)) if (found !== null) registers.push({ key, ...found });
+    }
+    return { registers, cursor };
+  }
+
+  onChange(prefix: RegisterKey, listener: HintListener): () => void {
+    return this.#hints.subscribe(prefix, listener);
+  }
+
+  /** Resolves when the server has a copy of the data and votes. Rejects with `badarg`, `redis_settings` and `timeout`. */
+  async addServer(url: string, timeoutMs: number): Promise<void> {
+    return this.#membership.resize({ kind: 'add', address: this.#urls.addressIn(url, true) }, timeoutMs);
+  }
+
+  /** Resolves when the server can be shut down. Rejects with `badarg` and `timeout`. */
+  async removeServer(url: string, timeoutMs: number): Promise<void> {
+    const [address, known] = [this.#urls.addressIn(url, false), this.servers];
+    if (!known.includes(address)) throw redisError('redis_not_a_member', { address, known });
+    return this.#membership.resize({ kind: 'remove', address }, timeoutMs);
+  }
+
+  /** The least busy one comes first, so a frozen server comes last. */
+  #voters(): RedisAcceptor[] {
+    return this.#membership.voters.toSorted((a, b) => a.server.commandsInFlight - b.server.commandsInFlight);
+  }
+
+  /** The proposer refuses an operation at once while it has no quorum, so this repeats it until its timeout. */
+  async #run(create: (settings: OperationSettings) => Operation, options: BackendOptions): Promise<Done> {
+    const { timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent } = options;
+    const deadlineMs = this.#env.now() + timeoutMs;
+    for (;;) {
+      const settled = await this.#proposer.run(create({ deadlineMs, isUrgent }));
+      if (settled.kind === 'ok' || settled.kind === 'applied') return settled;
+      if (settled.kind === 'unknown' || settled.kind === 'lost') {
+        const { code, message, details } = renderError(REDIS_ERRORS, 'redis_unknown_outcome', {});
+        throw new StoreError(code, 'unknown', message, { details });
+      }
+      await this.#pause(deadlineMs);
+    }
+  }
+
+  async #scan(prefix: RegisterKey, from: string): ReturnType<typeof scanQuorum> {
+    for (const deadlineMs = this.#env.now() + TIMEOUT_MS_DEFAULT; ; await this.#pause(deadlineMs)) {
+      const { config, outage } = this.#membership;
+      if (config === null || outage !== null) continue;
+      const page = await scanQuorum(config, this.#voters(), prefix, from).catch(() => null);
+      if (page !== null) return page;
+    }
+  }
+
+  /** Waits before a retry. Rejects with `no_quorum` if no time is left. */
+  async #pause(deadlineMs: number): Promise<void> {
+    const isOver = (): boolean => this.#isClosed || this.#env.now() >= deadlineMs;
+    if (!isOver()) await sleep(this.#env, Math.min(RETRY_MS, deadlineMs - this.#env.now()));
+    if (!isOver()) return;
+    const { code, message, details } = renderError(REDIS_ERRORS, 'redis_not_applied', { detail: this.outage ?? '' });
+    throw new StoreError(code, 'not-applied', message.trim(), { details });
+  }
+}

@@ -1,0 +1,61 @@
+/** The servers that an instance is connected to, by address, and descriptions of their problems. */
+import type { Config } from '../../paxos/messages.ts';
+import { redisError } from './error-messages.ts';
+import { roleOf, votersOf, type Statuses } from './plan.ts';
+import { RedisServer, type ServerContext } from './server.ts';
+
+export class ServerPool {
+  readonly #context: ServerContext;
+  readonly #servers: Map<string, RedisServer> = new Map();
+
+  constructor(context: ServerContext) {
+    this.#context = context;
+  }
+
+  /** A new server connects at its first poll. */
+  get(address: string): RedisServer {
+    const server = this.#servers.get(address) ?? new RedisServer(address, this.#context);
+    this.#servers.set(address, server);
+    return server;
+  }
+
+  /** Disconnects from all other servers. */
+  keepOnly(addresses: readonly string[]): void {
+    for (const [address, server] of this.#servers) {
+      if (addresses.includes(address)) continue;
+      this.#servers.delete(address);
+      server.close();
+    }
+  }
+
+  /** Resolves when these servers have answered or failed, or after the timeout. */
+  poll(addresses: readonly string[], timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#context.env.setTimer(timeoutMs, resolve);
+      void Promise.all(addresses.map((address) => this.get(address).poll())).then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+
+  statuses(): Statuses {
+    return new Map([...this.#servers].flatMap(([address, { status }]) => (status ? [[address, status]] : [])));
+  }
+
+  /** Why the server at this address is of no use, or null. */
+  problemOf(address: string, config: Config | null): Error | null {
+    const { status, failure } = this.get(address);
+    if (status === null) return failure;
+    const statuses = this.statuses();
+    const member = config?.members.find(({ name }) => name === address);
+    if (config === null || member === undefined) {
+      const [first] = [...statuses].find(([, { claim }]) => claim === status.claim) ?? [];
+      return first === address ? null : redisError('redis_duplicate', { address });
+    }
+    if (votersOf(statuses, config).includes(member)) return null;
+    const role = roleOf(member, statuses, config);
+    if (role === 'foreign') return redisError('redis_foreign_data', { address });
+    return redisError(role === 'duplicate' ? 'redis_duplicate' : 'redis_not_voting', { address });
+  }
+}

@@ -1,0 +1,30 @@
+/** The state transfer (PROTOCOL.md, 7.4). Redis servers do not talk to each other, so an instance copies for them. */
+import type { Key } from '../../paxos/messages.ts';
+import type { RedisAcceptor } from './acceptor.ts';
+
+/** Other instances leave the transfer alone for this long after each page. */
+const RESERVE_MS = 5000;
+
+/** Resolves to false if another instance is doing the transfer. Rejects if a server fails or the epoch changes. */
+export async function transferState(target: RedisAcceptor, sources: readonly RedisAcceptor[]): Promise<boolean> {
+  const task = `transfer:${target.id}:${target.epoch}`;
+  if (!(await target.server.reserve(task, RESERVE_MS))) return false;
+  const renew = (): Promise<unknown> => target.server.reserve(task, RESERVE_MS, true);
+  for (const source of sources.filter(({ id }) => id !== target.id)) {
+    // The target's keys come first. A source may have purged one of them, and only its floor shows that (3.13).
+    for (const owner of [target, source])
+      for await (const keys of owner.scan('all')) await Promise.all([copy(source, target, keys), renew()]);
+  }
+  await target.run('complete');
+  return true;
+}
+
+/** It copies the floor even if there are no keys. */
+async function copy(source: RedisAcceptor, target: RedisAcceptor, keys: readonly Key[]): Promise<void> {
+  const rest = [...keys];
+  do {
+    const [floor, entries] = (await source.run('fetch', rest)) as [string, string[]];
+    const pairs = rest.splice(0, entries.length).flatMap((key, i) => [key, entries[i] as string]);
+    await target.run('merge', [floor, ...pairs]);
+  } while (rest.length > 0);
+}

@@ -1,0 +1,244 @@
+/** Redis mode on real servers: settings, outages, data loss, garbage and changes of size. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import type { RedisBackend } from '../../../../kv/backends/redis/backend.ts';
+import { KEEP, type ChangeHint, type Versioned } from '../../../../kv/backends/registers.ts';
+import { errorWith } from '../../../kit/errors.ts';
+import {
+  openInstance,
+  RedisServerProgram,
+  skipWithoutRedis,
+  skipWithoutValkey,
+  startServers,
+  urlsOf,
+  VALKEY,
+  type Client,
+} from '../../../kit/redis-servers.ts';
+import { until } from '../../../kit/wait.ts';
+
+const skip = skipWithoutRedis();
+const HASH = 'quorate:test';
+const RESIZE_MS = 60_000;
+const PATIENT = { timeoutMs: 60_000 };
+const increment = (current: Versioned | null): number => ((current?.value as number | undefined) ?? 0) + 1;
+
+type Three = [RedisServerProgram, RedisServerProgram, RedisServerProgram];
+
+async function startStore(t: TestContext, program?: string) {
+  const servers = (await startServers(t, 3, program)) as Three;
+  const instance = await openInstance(t, urlsOf(servers));
+  await instance.backend.change('key', () => 'first', PATIENT);
+  return { servers, ...instance };
+}
+
+async function valueOf(backend: RedisBackend, key = 'key'): Promise<unknown> {
+  return (await backend.read(key, PATIENT))?.value;
+}
+
+async function countKeys(backend: RedisBackend, prefix: string): Promise<number> {
+  const keys = [];
+  for await (const { key } of backend.list(prefix)) keys.push(key);
+  return keys.length;
+}
+
+function untilVoting(admin: Client, fromEpoch: number): Promise<void> {
+  return until(async () => Number(await admin.hGet(HASH, 'synced')) >= fromEpoch, 'the state transfer');
+}
+
+test('invalid URLs and a missing package are refused, without repeating a password', async (t) => {
+  const urls = ['redis://a', 'redis://b', 'redis://c'];
+  await assert.rejects(openInstance(t, urls, { client: null }), { code: 'module_not_found' });
+  await assert.rejects(
+    openInstance(t, urls.with(2, 'redis://A:6379/0')),
+    errorWith('badarg', { condition: 'redis_too_few_urls', count: 2 }),
+  );
+  await assert.rejects(
+    openInstance(t, urls.with(1, 'http://:secret@b')),
+    (error: Error) => errorWith('badarg', { argument: 'redis[1]' })(error) && !error.message.includes('secret'),
+  );
+});
+
+test('a server that could lose writes, or that is listed twice, is refused', { skip }, async (t) => {
+  const servers = (await startServers(t)) as Three;
+  const admin = await servers[0].connect();
+  for (const [option, unsafe, safe] of [
+    ['appendfsync', 'everysec', 'always'],
+    ['no-appendfsync-on-rewrite', 'yes', 'no'],
+    ['maxmemory-policy', 'allkeys-lru', 'noeviction'],
+    ['appendonly', 'no', 'yes'],
+  ] as const) {
+    await admin.configSet(option, unsafe);
+    await assert.rejects(openInstance(t, urlsOf(servers)), errorWith('redis_settings', { option, received: unsafe }));
+    await admin.configSet(option, safe);
+  }
+  const alias = servers[0].url.replace('127.0.0.1', '[::ffff:127.0.0.1]');
+  await assert.rejects(
+    openInstance(t, urlsOf(servers).with(2, alias), { client: 'ioredis' }),
+    errorWith('redis_settings', { condition: 'redis_duplicate' }),
+  );
+  await admin.sendCommand(['REPLICAOF', '127.0.0.1', String(servers[1].port)]);
+  await assert.rejects(openInstance(t, urlsOf(servers)), errorWith('redis_settings', { option: 'role' }));
+});
+
+test('the ACL in the guide is enough, and passwords are neither stored nor reported', { skip }, async (t) => {
+  const servers = await startServers(t, 4);
+  const admins = await Promise.all(servers.map((server) => server.connect()));
+  const acl = '~quorate:* &quorate:* +eval +evalsha +info +config|get +set +del +@hash +publish +subscribe';
+  for (const admin of admins) {
+    await admin.sendCommand(['ACL', 'SETUSER', 'app', 'on', '>p@ss', ...acl.split(' ')]);
+    await admin.sendCommand(['ACL', 'SETUSER', 'default', 'off']);
+  }
+  const urls = urlsOf(servers).map((url) => url.replace('//', '//app:p%40ss@'));
+  for (const client of ['redis', 'ioredis'] as const) {
+    const { backend } = await openInstance(t, urls.slice(0, 3), { client });
+    await backend.change('key', increment, PATIENT);
+    await backend.addServer(servers[3]?.url ?? '', RESIZE_MS);
+    await assert.rejects(backend.addServer('redis://app:other@host', RESIZE_MS), { code: 'badarg' });
+    const refused = await openInstance(
+      t,
+      urls.slice(0, 3).map((url) => url.replace('p%40ss', 'wrong')),
+      { client },
+    );
+    assert.match(refused.backend.outage ?? '', /WRONGPASS/);
+    assert.doesNotMatch(refused.backend.outage ?? '', /wrong/);
+  }
+  assert.doesNotMatch(JSON.stringify(await admins[3]?.hGetAll(HASH)), /p(%40|@)ss/);
+});
+
+test('operations wait for a quorum, and continue after all servers have restarted', { skip }, async (t) => {
+  const { servers, backend, reported } = await startStore(t);
+  const hints: (ChangeHint | null)[] = [];
+  backend.onChange('', (hint) => hints.push(hint));
+  await servers[0].kill();
+  await backend.change('key', () => 'second', PATIENT);
+  await until(() => reported.warnings.some((warning) => warning.includes(servers[0].url)), 'a warning');
+
+  await Promise.all(servers.map((server) => server.kill()));
+  await until(() => backend.outage !== null);
+  const late = await openInstance(t, urlsOf(servers), { client: 'ioredis' });
+  assert.ok(late.backend.outage?.includes(servers[1].url));
+  const refusal = { code: 'no_quorum', outcome: 'not-applied' };
+  await assert.rejects(
+    backend.change('key', () => 'refused', { timeoutMs: 100 }),
+    refusal,
+  );
+
+  hints.length = 0;
+  const waiting = [valueOf(backend), valueOf(late.backend)];
+  await Promise.all(servers.map((server) => server.begin()));
+  assert.deepEqual(await Promise.all(waiting), ['second', 'second']);
+  assert.ok(hints.includes(null), 'a gap is reported');
+  assert.equal(reported.dataLosses, 0);
+});
+
+test('closing rejects the operations in flight and closes all connections', { skip }, async (t) => {
+  const { servers, backend } = await startStore(t);
+  const other = await openInstance(t, urlsOf(servers), { client: 'ioredis' });
+  const admin = await servers[0].connect();
+  const change = backend.change('key', () => 'second');
+  backend.close();
+  other.backend.close();
+  await assert.rejects(change, { name: 'StoreError' });
+  await until(async () => (await admin.clientList()).length === 1, 'the connections to close');
+});
+
+for (const [name, program, skipped] of [
+  ['Redis', undefined, skip],
+  ['Valkey', VALKEY, skipWithoutValkey()],
+] as const) {
+  test(`an emptied ${name} server gets all data back, including large values`, { skip: skipped }, async (t) => {
+    const { servers, backend } = await startStore(t, program);
+    const values = Array.from({ length: 1500 }, (_, i) => (i < 6 ? String(i).repeat(600_000) : i));
+    await Promise.all(values.map((value, i) => backend.change(`many${i}`, () => value, PATIENT)));
+    // In the end, every server has only what was copied to it.
+    for (const [i, server] of servers.entries()) {
+      const admin = await server.connect();
+      await admin.flushAll();
+      await untilVoting(admin, i + 2);
+    }
+    assert.equal(await countKeys(backend, 'many'), values.length);
+    assert.equal(await valueOf(backend, 'many5'), values[5]);
+  });
+}
+
+test('the store stops when most servers are emptied, and restarts empty when all are', { skip }, async (t) => {
+  const { servers, backend, reported } = await startStore(t);
+  const before = await backend.read('key');
+  await Promise.all(servers.map((server) => server.kill()));
+  for (const server of servers.slice(1)) server.loseFiles();
+  await Promise.all(servers.map((server) => server.begin()));
+  await until(() => backend.outage?.includes('lost their data') === true, 'the outage to be explained');
+  await assert.rejects(backend.read('key', { timeoutMs: 200 }), { code: 'no_quorum' });
+  assert.equal(reported.dataLosses, 0);
+
+  await (await servers[0].connect()).flushAll();
+  assert.equal(await valueOf(backend), undefined);
+  assert.equal(reported.dataLosses, 1);
+  const { current } = await backend.change('key', () => 'again');
+  assert.ok((current?.version ?? 0) > (before?.version ?? Infinity));
+});
+
+test('full servers cause an outage until they have room again', { skip }, async (t) => {
+  const { servers, backend } = await startStore(t);
+  const admins = await Promise.all(servers.map((server) => server.connect()));
+  for (const admin of admins) await admin.configSet('maxmemory', '1');
+  const waiting = backend.change('count', increment, PATIENT);
+  await until(() => backend.outage?.includes('OOM') === true, 'the outage to be explained');
+  for (const admin of admins) await admin.configSet('maxmemory', '0');
+  assert.equal((await waiting).current?.value, 1);
+});
+
+test('tombstones and unused promises are purged from all servers', { skip }, async (t) => {
+  const { servers, backend } = await startStore(t);
+  await backend.change('key', () => null);
+  await backend.change('absent', () => KEEP);
+  for (const server of servers) {
+    const admin = await server.connect();
+    await until(async () => (await admin.hKeys(HASH)).every((field) => !field.startsWith('k')), 'the purge');
+  }
+});
+
+test('servers are added and removed under load, and the count is exact', { skip }, async (t) => {
+  const { servers, backend } = await startStore(t);
+  const [fourth, fifth] = (await startServers(t, 2)) as Three;
+  const other = (await openInstance(t, urlsOf(servers), { client: 'ioredis' })).backend;
+  let [acknowledged, isRunning] = [0, true];
+  const writers = [backend, other].map(async (writer) => {
+    for (; isRunning; acknowledged++) await writer.change('count', increment, PATIENT);
+  });
+  t.after(() => (isRunning = false));
+  const step = async (change: Promise<void>, expected: readonly RedisServerProgram[]): Promise<void> => {
+    await change;
+    const [before, addresses] = [acknowledged, urlsOf(expected).toSorted().join()];
+    const isFollowed = (): boolean => [backend, other].every((one) => one.servers.toSorted().join() === addresses);
+    await until(() => isFollowed() && acknowledged > before + 10, 'both instances to continue');
+  };
+  await step(backend.addServer(fourth.url, RESIZE_MS), [...servers, fourth]);
+  await step(other.addServer(fifth.url, RESIZE_MS), [...servers, fourth, fifth]);
+  await step(backend.removeServer(servers[0].url, RESIZE_MS), [servers[1], servers[2], fourth, fifth]);
+  await step(backend.removeServer(servers[1].url, RESIZE_MS), [servers[2], fourth, fifth]);
+  await Promise.all([servers[0].kill(), servers[1].kill(), servers[2].kill()]);
+  // A dead server is replaced, here by one that was a member before.
+  await step(other.removeServer(servers[2].url, RESIZE_MS), [fourth, fifth]);
+  await servers[0].begin();
+  await step(other.addServer(servers[0].url, RESIZE_MS), [servers[0], fourth, fifth]);
+  isRunning = false;
+  await Promise.all(writers);
+
+  const late = await openInstance(t, urlsOf([servers[0], servers[1], fourth]));
+  assert.deepEqual([await valueOf(late.backend, 'count'), await valueOf(late.backend)], [acknowledged, 'first']);
+});
+
+test('a change of size that is unsafe or impossible is refused', { skip }, async (t) => {
+  const [{ servers, backend }, foreign] = await Promise.all([startStore(t), startStore(t)]);
+  const unsafe = await RedisServerProgram.start(t, ['--appendfsync', 'no']);
+  const refuses = (change: Promise<void>, code: string, condition: string): Promise<void> =>
+    assert.rejects(change, errorWith(code, { condition }));
+  await refuses(backend.addServer(unsafe.url, RESIZE_MS), 'redis_settings', 'redis_unsafe_setting');
+  await refuses(backend.addServer(foreign.servers[0].url, RESIZE_MS), 'redis_settings', 'redis_foreign_data');
+  await refuses(backend.removeServer(unsafe.url, RESIZE_MS), 'badarg', 'redis_not_a_member');
+  await refuses(backend.removeServer(servers[0].url, RESIZE_MS), 'badarg', 'redis_too_few_servers');
+  await unsafe.kill();
+  await refuses(backend.addServer(unsafe.url, 300), 'timeout', 'redis_change_timeout');
+  assert.deepEqual(backend.servers, urlsOf(servers).toSorted());
+});

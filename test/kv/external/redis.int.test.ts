@@ -1,0 +1,32 @@
+/** Nodes in Redis mode on real servers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Cluster, kv, startQuorate } from '../../../kv/index.ts';
+import { errorWith } from '../../kit/errors.ts';
+import { WHOLE_FILE } from '../../kit/programs.ts';
+import { RedisServerProgram, skipWithoutRedis, startServers, urlsOf } from '../../kit/redis-servers.ts';
+import { describeExternalStore, startInstances, type Instance } from './store.ts';
+
+const skip = skipWithoutRedis();
+const redis = skip === false ? urlsOf(await startServers(WHOLE_FILE)) : [];
+
+if (skip === false) describeExternalStore('Redis mode', { redis });
+
+test('the first start logs one line, and a refused change of servers keeps its code', { skip }, async (t) => {
+  const [a] = (await startInstances(t, 1, { redis })) as [Instance];
+  await a(() => kv.set('key', 1));
+  await assert.rejects(
+    a(() => Cluster.removeRedisServer(redis[0] ?? '')),
+    errorWith('badarg', { condition: 'redis_too_few_servers' }),
+  );
+  assert.deepEqual(
+    a.log.entries.map(({ code }) => code),
+    ['node_started'],
+  );
+});
+
+test('startQuorate rejects a server that could lose writes', { skip }, async (t) => {
+  const unsafe = await RedisServerProgram.start(t, ['--appendfsync', 'everysec']);
+  const started = startQuorate({ redis: redis.with(0, unsafe.url), threads: 0, logger: false });
+  await assert.rejects(started, errorWith('redis_settings', { address: unsafe.url, option: 'appendfsync' }));
+});
