@@ -132,7 +132,7 @@ export class Life {
       random: () => random.precise(),
       randomBytes: (size) =>
         Uint8Array.from({ length: size }, () => (size < SECRET_BYTES ? random : secrets).below(256)),
-      setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref ? 0 : 1),
+      setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref || delayMs === 0 ? 0 : 1),
       yieldTurn: (fn) => this.after(this.#turnMs(), 'turn', inContext(fn)),
       defer: (fn) => queueMicrotask(() => this.isOver || fn()),
       endOfTurn: (fn) => clockwork.endOfTurn(inContext(() => this.isOver || fn())),

@@ -4,7 +4,7 @@
  * gone back in time.
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import { afterTurn } from '../../../runtime/internal.ts';
+import { afterTurn, refuseNextTurn } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { randomId } from '../../server/random-id.ts';
 import { pause, within } from '../../server/waiting.ts';
@@ -107,6 +107,7 @@ export class Session {
   }
 
   #enqueue<Input, Output>(queue: Set<Request<Input, Output>>, input: Input, limits: Limits): Promise<Output> {
+    if (this.#closed.signal.aborted) return refuseNextTurn(this.#env, this.#errorFor(null));
     return new Promise((resolve, reject) => {
       const remove = (): void => void (queue.delete(request) && timer?.cancel());
       const request: Request<Input, Output> = {
@@ -115,7 +116,7 @@ export class Session {
         resolve: (output) => (remove(), resolve(output)),
         fail: () => (remove(), reject(this.#errorFor(request))),
       };
-      const timeoutMs = this.#closed.signal.aborted ? 0 : Math.max(0, limits.deadlineMs - this.#env.now());
+      const timeoutMs = Math.max(0, limits.deadlineMs - this.#env.now());
       const timer: TimerHandle | null =
         timeoutMs === Infinity ? null : this.#env.setTimer(timeoutMs, () => request.fail());
       queue.add(request);
@@ -123,7 +124,7 @@ export class Session {
     });
   }
 
-  #errorFor(request: object): Error {
+  #errorFor(request: object | null): Error {
     const fields = { why: this.outage?.message ?? 'It may be overloaded.' };
     return this.#unresolved?.includes(request as WriteRequest) === true
       ? postgresStoreError('postgres_outcome_unknown', 'unknown', fields)
@@ -136,24 +137,28 @@ export class Session {
 
   async #run(): Promise<void> {
     const env = this.#env;
-    const { signal } = this.#closed;
-    while (!signal.aborted) {
-      const load = this.#nextLoad();
-      const reply = await this.#send(this.#exchangeOf(load));
-      if (reply === null) {
-        await pause(env, Math.min(RETRY_MS_MAX, RETRY_MS * (this.#failures - 1)) * (0.5 + env.random() / 2), signal);
-        continue;
-      }
-      this.#onReply(load, reply);
+    for (let waitMs = 0; ;) {
       // The callers that have just been answered get their next requests into the same exchange.
       await afterTurn(env);
-      this.#wake = new AbortController();
-      if (this.#isIdle() && !signal.aborted) await pause(env, POLL_MS, this.#wake.signal).then(() => afterTurn(env));
+      if (this.#closed.signal.aborted) return;
+      if (waitMs > 0) await pause(env, waitMs, this.#closed.signal);
+      else if (this.#isIdle())
+        await pause(env, POLL_MS, (this.#wake = new AbortController()).signal).then(() => afterTurn(env));
+      if (!this.#closed.signal.aborted) waitMs = await this.#converse();
     }
   }
 
+  /** Makes one exchange, and resolves to the time until the next attempt if it has failed. */
+  async #converse(): Promise<number> {
+    const load = this.#nextLoad();
+    const reply = await this.#send(this.#exchangeOf(load));
+    if (reply !== null) this.#onReply(load, reply);
+    return Math.min(RETRY_MS_MAX, RETRY_MS * Math.max(0, this.#failures - 1)) * (0.5 + this.#env.random() / 2);
+  }
+
   #isIdle(): boolean {
-    return this.#writes.size + this.#reads.size + this.#pages.size === 0 && !this.feed.isDue && !this.#needsReset;
+    const requests = this.#writes.size + this.#reads.size + this.#pages.size;
+    return requests + this.#failures === 0 && !this.feed.isDue && !this.#needsReset;
   }
 
   /** After a failure no new write is sent until the database responds, so that few outcomes become unknown. */

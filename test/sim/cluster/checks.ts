@@ -50,6 +50,8 @@ export class Checks {
     const epoch = this.#hardStates.newest?.epoch;
     return sites.every(({ quorate, isStopping }) => {
       const status = quorate?.status;
+      if (status?.backend !== undefined)
+        return !isStopping && status.hasQuorum && status.nonVoters.length === sites.length;
       if (isStopping || status?.configuration == null || status.configuration.epoch !== epoch) return false;
       const { members, size } = status.configuration;
       const isFull = members.length === Math.min(size, sites.length);

@@ -34,6 +34,12 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
     from: 'new PaxosRegisters(at, LOCK_BUCKET)',
     to: '(at.env.wrapRegisters ?? ((registers) => registers))(new PaxosRegisters(at, LOCK_BUCKET))',
   },
+  // A run can use the simulated database of ../postgres/database.ts.
+  {
+    module: 'kv/backends/postgres/postgres',
+    from: 'export async function openPostgres(url, host) {',
+    to: 'export async function openPostgres(url, host) { return new PostgresBackend(host.env.connectPostgres, host);',
+  },
   // one step a turn, and the next turn when a message could have come
   { module: 'kv/server/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
   { module: 'kv/server/turns', from: 'this.#env.yieldTurn(', to: '((work) => this.#env.setTimer(1, work, true))(' },

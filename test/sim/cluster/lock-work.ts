@@ -1,4 +1,6 @@
 /** Runs the planned requests for locks and roles, and checks that each of them ends and leaves nothing behind. */
+import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
+import { lockPrefix } from '../../../kv/coordination/service/queue.ts';
 import { decodeKey } from '../../../kv/key.ts';
 import type { Life } from '../../../kv/testing/life.ts';
 import { Violation } from '../invariants.ts';
@@ -141,10 +143,18 @@ export class LockWork implements CallerContext {
 
   #describeLeaks(site: Site): string[] {
     const acceptor = this.world.tableOf(site, this.world.bucket);
-    const keys = acceptor?.active === true ? [...acceptor.keys.keys()] : [];
+    const keys = acceptor?.active === true ? [...acceptor.keys.keys()] : this.#leftInPostgres();
     return keys
       .filter((key) => key.includes('$lock') || key.includes('$lease'))
       .map((key) => `${site.name} still stores ${Array.from(decodeKey(key) as unknown[], String).join(' ')}`);
+  }
+
+  /** In Postgres mode, each running node keeps one lease. */
+  #leftInPostgres(): string[] {
+    const rows = [...(this.world.postgres?.tables.registers.values() ?? [])];
+    const keys = rows.flatMap(({ key, value }) => (value === null ? [] : key));
+    const leases = keys.filter((key) => key.startsWith(LEASE_PREFIX));
+    return [...keys.filter((key) => key.startsWith(lockPrefix())), ...leases.slice(this.world.sites.length)];
   }
 
   async #reside(self: Self, life: Life): Promise<void> {

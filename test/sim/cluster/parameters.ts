@@ -1,5 +1,6 @@
 /** What a run is like: chosen by its scenario and drawn from its seed. */
 import type { Random } from '../../../kv/testing/random.ts';
+import type { PostgresParameters } from '../postgres/database.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
 import type { Plot } from './plan.ts';
 
@@ -39,6 +40,8 @@ export interface Parameters {
   readonly storage: 'memory' | 'disk';
   /** Null if the nodes run without locks. */
   readonly locks: LockParameters | null;
+  /** Null if the nodes are the voters. */
+  readonly postgres: PostgresParameters | null;
 }
 
 /** What happens to a cluster, and what operators ask of it (faults.ts). */
@@ -82,6 +85,8 @@ export interface Spec {
   readonly replaceAfterMs?: readonly number[];
   readonly ledgerWrites?: readonly [least: number, most: number];
   readonly locks?: LockSpec;
+  /** The nodes run in Postgres mode, and one of these shares of their exchanges fails. It needs `isSmall`. */
+  readonly postgresFaults?: readonly number[];
   /** Nothing else happens than this. */
   readonly plot?: (random: Random, parameters: Parameters) => Plot;
 }
@@ -130,6 +135,10 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
       spec.locks === undefined
         ? null
         : drawLockParameters(random, spec.locks, size + surplus, spec.isReckless === true),
+    postgres:
+      spec.postgresFaults === undefined
+        ? null
+        : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
   };
 }
 
@@ -143,6 +152,7 @@ export function describeParameters(p: Parameters): string {
     `${p.operations} operations on ${p.keys} keys in ${Math.round(p.busyMs)} ms ` +
     `(puts ${p.puts}, changes ${p.changes}, bound ${p.bound}); faults: ${faults || 'none'}; latency ${p.latencyMs.join('-')} ms, ` +
     `disk ${p.saveMs.join('-')} ms, tick time ${p.netTicktimeMs} ms, clocks off by up to ${p.skewMs} ms` +
-    (p.locks === null ? '' : `; ${describeLocks(p.locks)}`)
+    (p.locks === null ? '' : `; ${describeLocks(p.locks)}`) +
+    (p.postgres === null ? '' : `; Postgres faults ${p.postgres.faults}${p.postgres.isPooled ? ', pooled' : ''}`)
   );
 }

@@ -62,7 +62,13 @@ class Run {
     this.forger = new Forger(world);
     const { locks } = plan.parameters;
     this.locks =
-      locks === null ? null : new LockWork(world, locks, plan.faults.length === 0 && locks.backendFaults === 0);
+      locks === null
+        ? null
+        : new LockWork(
+            world,
+            locks,
+            plan.faults.length === 0 && locks.backendFaults === 0 && plan.parameters.postgres === null,
+          );
     this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
     world.hooks = {
       onEnded: (site, life) => {
@@ -82,6 +88,7 @@ class Run {
     for (const site of world.sites)
       world.clockwork.after(startsMs[site.place] ?? 0, () => site.lives === 0 && world.start(site));
     if (!parameters.faultsFromStart) await this.#settle('the bootstrap');
+    if (world.postgres !== null) world.postgres.isFaulty = true;
     for (const fault of faults) this.faults.plan(fault);
     for (const operation of operations) workload.plan(operation);
     this.locks?.begin(requests);

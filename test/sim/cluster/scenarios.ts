@@ -48,6 +48,26 @@ const UNDER_LOAD: Spec = {
 
 const ONLY_LOCKS: Spec = { operations: [0, 0], busyMs: [500, 1500] };
 
+const ON_POSTGRES: Spec = {
+  ...ONLY_LOCKS,
+  isSmall: true,
+  sizes: [3],
+  surplus: [0, 2],
+  busyMs: [1000, 5000],
+  postgresFaults: [0, 0.02, 0.1, 0.3],
+  faults: {
+    break: [0, 2],
+    nodeSplit: [0, 3],
+    partition: [0, 1],
+    crash: [0, 2],
+    stop: [0, 2],
+    freeze: [0, 2],
+    sleep: [0, 1],
+    kill: [0, 2],
+    skew: [0, 1],
+  },
+};
+
 const FAULTY_LOCKS: Spec = {
   ...ONLY_LOCKS,
   isLong: true,
@@ -298,6 +318,22 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     busyMs: [1000, 4000],
     latencyMs: [[0.1, 3]],
     locks: { requests: [20, 50], leasesMs: [500, 1000], hasRoles: true, isBackendUnreliable: true },
+  }),
+  scenario('locks/postgres', 'locks in Postgres mode, while connections and nodes fail', {
+    ...ON_POSTGRES,
+    locks: { requests: [20, 60] },
+  }),
+  scenario('locks/postgres-roles', 'the same with leaders, singletons, { global } names, cron and once', {
+    ...ON_POSTGRES,
+    locks: { requests: [20, 50], leasesMs: [500, 1000, 2000], hasRoles: true },
+  }),
+  scenario('locks/postgres-takeovers', 'the node of a holder in Postgres mode fails while other nodes wait', {
+    ...ON_POSTGRES,
+    sizes: [VOTERS],
+    surplus: [0, 0],
+    postgresFaults: [0],
+    locks: { requests: [0, 0], leasesMs: [500, 2000, 5000] },
+    plot: drawTakeover,
   }),
   scenario('everything', 'all kinds of faults and operations at once', {
     ...UNDER_LOAD,

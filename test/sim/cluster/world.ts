@@ -8,6 +8,7 @@ import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
 import type { Life, Machine } from '../../../kv/testing/life.ts';
 import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
+import { SimulatedPostgres } from '../postgres/database.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { BucketContext, QuorateOptions, System } from './system.ts';
@@ -24,12 +25,14 @@ export class World extends SimulatedWorld {
   /** The machines that have lost their data directory. They must not bootstrap a second cluster. */
   readonly wiped: Set<Site> = new Set();
   readonly backend: BackendState = new BackendState();
+  readonly postgres: SimulatedPostgres | null;
 
   constructor(system: System, seed: number, parameters: Parameters, print: ((line: string) => void) | null) {
     const { latencyMs, saveMs, locks } = parameters;
     super({ system, seed, latencyMs, saveMs, print });
     this.system = system;
     this.parameters = parameters;
+    this.postgres = parameters.postgres && new SimulatedPostgres(this, parameters.postgres);
     for (let place = 0; place < parameters.machines; place++) {
       const skewMs = this.random.between(-parameters.skewMs, parameters.skewMs);
       const rate = 1 + this.random.between(-CLOCK_ERROR, CLOCK_ERROR);
@@ -46,7 +49,11 @@ export class World extends SimulatedWorld {
     // in-small.ts makes the library call this function.
     const wrapRegisters = (inner: Registers): Registers => new UnreliableRegisters(inner, this, life, locks);
     if (locks.backendFaults > 0) Object.assign(life.env, { wrapRegisters });
-    return { ...options, leaseMs: locks.leasesMs[site.place] as number };
+    const leaseMs = locks.leasesMs[site.place] as number;
+    if (this.postgres === null) return { ...options, leaseMs };
+    Object.assign(life.env, { connectPostgres: this.postgres.connectFrom(life) });
+    const unset = { peers: undefined, dataDir: undefined, cookie: undefined } as object;
+    return { ...unset, postgres: 'postgres://simulated', netTicktimeMs, leaseMs };
   }
 
   /** The one that the scenario is about. */
