@@ -20,6 +20,11 @@ export function nameOfAddress({ host, port }: Address, id?: string): string {
   return `quorate-${port}${id === undefined ? '' : `-${id}`}@${host}`;
 }
 
+/** Whether the name has an id. Such a node lives as long as one OS process, and gets its cookie from a shared place. */
+export function isTransientName(name: string): boolean {
+  return /^quorate-\d+-\w+@/.test(name);
+}
+
 /** Returns null for any other name. */
 export function addressInName(name: string): Address | null {
   const [, port, host] = PORT_NAME.exec(name) ?? [];

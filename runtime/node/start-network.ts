@@ -11,6 +11,7 @@ import type { Distribution, PeerInfo } from '../dist/distribution-types.ts';
 import { startDistribution } from '../dist/distribution.ts';
 import { isOurKind } from '../dist/handshake-messages.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
+import { isTransientName } from '../dist/port-names.ts';
 import type { Env } from '../env.ts';
 import { toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
@@ -83,7 +84,10 @@ export async function startNetwork(
       const { code, message, details } = error;
       const peer = String(details['peer']);
       absences.onError(peer, code);
-      distChannel.publish({ ...details, node: name, peer, code, message });
+      // A peer that stops during the handshake looks like one that rejects the cookie, and transient peers stop in every
+      // reload. If the cookies do differ, the peer logs it.
+      const hasProbablyStopped = details['rejectedBy'] === 'peer' && isTransientName(peer);
+      if (!hasProbablyStopped) distChannel.publish({ ...details, node: name, peer, code, message });
       events.refused(toPlainError(error));
     },
   }).catch(async (error: unknown) => {

@@ -69,5 +69,6 @@ test('local mode under PM2: one instance, scale to four, reload, scale to one', 
     journal.entries('error').filter(({ value }) => value !== 'exited' && value !== 'stopped'),
     [],
   );
-  assert.doesNotMatch(readFileSync(log, 'utf8'), /^\S+ (?:warn|error) .*/m);
+  // A busy test machine can stall an event loop.
+  assert.deepEqual(readFileSync(log, 'utf8').match(/^\S+ (?:warn|error) (?!event_loop_).*/gm), null);
 });

@@ -198,3 +198,12 @@ test('a node whose port is taken before it listens starts on another port', asyn
   assert.ok(taken !== undefined);
   assert.notEqual(addressInName(node.name)?.port, taken);
 });
+
+test('only the node that rejects a cookie logs it, because the other cannot tell that from a stop', async (t) => {
+  const application = new Application(t);
+  const voter = await application.start();
+  const stranger = await application.start({ cookie: 'another' });
+  await until(() => hasReason(stranger, 'peer_unreachable', { reason: 'bad_cookie' }));
+  await until(() => application.log.has('bad_cookie', { node: voter.node.name }));
+  assert.deepEqual(application.log.all('bad_cookie', { node: stranger.node.name }), []);
+});
