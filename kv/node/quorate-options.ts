@@ -25,7 +25,7 @@ import type { BucketsByStorage } from './log-messages.ts';
 export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 /**
- * `name` (`name@host`) and `cookie` are needed. What is not given comes from the environment: `QUORATE_NAME`,
+ * All options are optional. What is not given comes from the environment: `QUORATE_LOCAL`, `_NAME`,
  * `_COOKIE`, `_CLUSTER_SIZE`, `_PEERS`, `_LISTEN` (`HOST:PORT`), `_DATA_DIR`, `_STORAGE`, `_TLS_CERT`,
  * `_TLS_KEY`, `_TLS_CA`, or from the file that the same name with `_FILE` says.
  */

@@ -1,9 +1,9 @@
 /**
- * A node of a cluster in one call: `startQuorate({ name, cookie })` starts the node, its part in the cluster and the
+ * A node of a cluster in one call: `startQuorate()` starts the node, its part in the cluster and the
  * default bucket, in one supervision tree on the node's system thread.
  *
  * ```ts
- * const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'secret' });
+ * const quorate = await startQuorate();
  * await quorate.ready();
  * await PaxosKV.put('apple', 1); // { ok: true, value: 1 }
  * await quorate.stop();
