@@ -29,9 +29,9 @@ test('the status of a member reports two nodes with the same name until one is s
   const resolve = (to: string): Address | null =>
     to === hub ? { host: '127.0.0.1', port: member.node.port ?? 0 } : null;
   const node = { cookie: 's', threads: 0, resolve, logger: false } as const;
-  const cluster = { ...node, peers: [hub], clusterSize: 1, dataDir: null };
+  const cluster = { ...node, peers: [hub, web], clusterSize: 1, dataDir: null };
   const member = await startQuorate({ ...cluster, name: hub, bootstrap: 'new' });
-  const client = await startQuorate({ ...cluster, name: web, bootstrap: 'join' });
+  const client = await startQuorate({ ...cluster, name: web, bootstrap: 'new' });
   const twin = await LocalNode.start({ ...node, name: web });
   t.after(() => Promise.all([twin, client, member].map((one) => one.stop())));
   await client.ready();
