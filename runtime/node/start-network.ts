@@ -84,8 +84,8 @@ export async function startNetwork(
       const { code, message, details } = error;
       const peer = String(details['peer']);
       absences.onError(peer, code);
-      // A peer that stops during the handshake looks like one that rejects the cookie, and transient peers stop in every
-      // reload. If the cookies do differ, the peer logs it.
+      // A peer that stops during the handshake looks like one that rejects the cookie, and transient peers stop in
+      // every reload. If the cookies do differ, the peer logs it.
       const hasProbablyStopped = details['rejectedBy'] === 'peer' && isTransientName(peer);
       if (!hasProbablyStopped) distChannel.publish({ ...details, node: name, peer, code, message });
       events.refused(toPlainError(error));
