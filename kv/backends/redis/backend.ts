@@ -63,7 +63,10 @@ export class RedisBackend implements Backend {
     const { env, namespace } = host;
     this.#env = env;
     this.#urls = urls;
-    this.#hints = new Hints(env, (message) => this.#voters()[0]?.server.publish(message));
+    this.#hints = new Hints(env, {
+      cluster: () => this.#membership.config?.cluster ?? '',
+      publish: (message) => this.#voters()[0]?.server.publish(message),
+    });
     const pool = new ServerPool({
       env,
       namespace,

@@ -11,15 +11,21 @@ const VALUE_BYTES_MAX = 4096;
 /** The value is encoded, null after a deletion, or missing. */
 type Published = readonly [key: RegisterKey, version: number, value?: unknown];
 
+export interface Channel {
+  /** The id of the store. Each message begins with it, because all databases of a server share their channels. */
+  cluster(): string;
+  publish(message: string): void;
+}
+
 export class Hints {
   readonly #env: Env;
-  readonly #publish: (message: string) => void;
+  readonly #channel: Channel;
   readonly #subscriptions: Set<{ readonly prefix: RegisterKey; readonly listener: HintListener }> = new Set();
   readonly #outgoing: Published[] = [];
 
-  constructor(env: Env, publish: (message: string) => void) {
+  constructor(env: Env, channel: Channel) {
     this.#env = env;
-    this.#publish = publish;
+    this.#channel = channel;
   }
 
   subscribe(prefix: RegisterKey, listener: HintListener): () => void {
@@ -30,16 +36,21 @@ export class Hints {
 
   /** The writes of one turn of the event loop share one message. */
   announce(key: RegisterKey, cell: Cell): void {
-    if (this.#outgoing.length === 0) this.#env.endOfTurn(() => this.#publish(JSON.stringify(this.#outgoing.splice(0))));
+    if (this.#outgoing.length === 0) this.#env.endOfTurn(this.#flush);
     const value = cell.live ? (cell.value as string) : null;
     const isSmall = value === null || value.length <= VALUE_BYTES_MAX;
     this.#outgoing.push(isSmall ? [key, versionOf(cell), value] : [key, versionOf(cell)]);
   }
 
+  readonly #flush = (): void =>
+    this.#channel.publish(`${this.#channel.cluster()} ${JSON.stringify(this.#outgoing.splice(0))}`);
+
   /** Null reports a gap. */
   receive(message: string | null): void {
     if (message === null) return this.#subscriptions.forEach(({ listener }) => listener(null));
-    for (const published of JSON.parse(message) as Published[]) {
+    const head = `${this.#channel.cluster()} `;
+    if (!message.startsWith(head)) return;
+    for (const published of JSON.parse(message.slice(head.length)) as Published[]) {
       for (const { prefix, listener } of this.#subscriptions)
         if (published[0].startsWith(prefix)) listener(decodeHint(published));
     }

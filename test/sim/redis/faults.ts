@@ -188,6 +188,7 @@ export class Faults {
     const wrong = world.addServer();
     this.#invariants.makeForeign(wrong);
     world.crash(instance);
+    if (world.random.chance(0.5)) for (const url of world.urls) world.linkOf(instance, url).break(0, forMs + 1000);
     world.start(instance, [wrong, ...world.urls.filter((url) => url !== replaced)]);
     world.clockwork.after(forMs + WAIT_MS, () => this.#restartInstance(instance, 0));
   }

@@ -188,6 +188,23 @@ test('full servers cause an outage until they have room again', { skip }, async 
   assert.equal((await waiting).current?.value, 1);
 });
 
+test('stores in different databases of the same servers share neither data nor hints', { skip }, async (t) => {
+  const { servers, backend } = await startStore(t);
+  const other = await openInstance(
+    t,
+    urlsOf(servers).map((url) => `${url}/1`),
+  );
+  const values: unknown[] = [];
+  backend.onChange('hinted', (hint) => hint && values.push(hint.value));
+  assert.equal(await valueOf(other.backend), undefined);
+  await until(async () => {
+    await other.backend.change('hinted', () => 'foreign');
+    await backend.change('hinted', () => 'own');
+    return values.length >= 10;
+  });
+  assert.deepEqual(new Set(values), new Set(['own']));
+});
+
 test('tombstones and unused promises are purged from all servers', { skip }, async (t) => {
   const { servers, backend } = await startStore(t);
   await backend.change('key', () => null);
