@@ -260,12 +260,6 @@ function readValue(reader: FieldReader): string {
   return '';
 }
 
-/** Without its lifetime, guard and value: these come last, and may be cut off. Changes the bytes. */
-export function readCellHead(bytes: Uint8Array): Cell {
-  bytes[0] = (bytes[0] as number) & (LIVE | ONCE | HISTORY);
-  return readCell(new FieldReader(bytes));
-}
-
 export function writeGuard(writer: ByteWriter, { lock, token }: Guard): void {
   writeText(writer, lock);
   writeCount(writer, token);

@@ -1,6 +1,7 @@
 /** docs/errors.md has every code that an error of the package can have, and none that there is not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
@@ -19,6 +20,7 @@ const TABLES: readonly ErrorTable[] = [
   MEMBERSHIP_ERRORS,
   COORDINATION_ERRORS,
   NODE_ERRORS,
+  REDIS_ERRORS,
 ];
 /** These codes belong to log lines, and docs/logging.md explains them. */
 const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table) => Object.keys(table)));

@@ -1,4 +1,4 @@
-/** Compares the simulated Redis server with a real one: the scripts of a simulated run are replayed on a real server. */
+/** Compares the simulated Redis server with a real one, by replaying the scripts of a simulated run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SCRIPTS } from '../../kv/backends/redis/scripts.ts';

@@ -138,7 +138,7 @@ export class RedisBackend implements Backend {
     return this.#hints.subscribe(prefix, listener);
   }
 
-  /** Resolves when the server has a copy of the data and votes. Rejects with `badarg`, `redis_settings` and `timeout`. */
+  /** Resolves when the server has the data and votes. Rejects with `badarg`, `redis_settings` and `timeout`. */
   async addServer(url: string, timeoutMs: number): Promise<void> {
     return this.#membership.resize({ kind: 'add', address: this.#urls.addressIn(url, true) }, timeoutMs);
   }

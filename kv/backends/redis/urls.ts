@@ -1,4 +1,4 @@
-/** The URLs of the `redis` option. A server's address is its URL without credentials, so it can be stored and logged. */
+/** The URLs of the `redis` option. An address is a URL without its credentials, so it can be stored and logged. */
 import { SERVERS_MAX } from './config.ts';
 import { redisError } from './error-messages.ts';
 

@@ -1,10 +1,11 @@
 /** Nodes in Redis mode on real servers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, kv, startQuorate } from '../../../kv/index.ts';
+import { Cluster, kv, startQuorate, withLock, type Hold } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { WHOLE_FILE } from '../../kit/programs.ts';
 import { RedisServerProgram, skipWithoutRedis, startServers, urlsOf } from '../../kit/redis-servers.ts';
+import { until } from '../../kit/wait.ts';
 import { describeExternalStore, startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutRedis();
@@ -23,6 +24,30 @@ test('the first start logs one line, and a refused change of servers keeps its c
     a.log.entries.map(({ code }) => code),
     ['node_started'],
   );
+});
+
+test('after all servers are emptied, holders lose their locks and watches continue', { skip }, async (t) => {
+  const servers = await startServers(t);
+  const [a] = (await startInstances(t, 1, { redis: urlsOf(servers), leaseMs: 3000 })) as [Instance];
+  const seen: unknown[] = [];
+  a.quorate.node.spawn(async () => {
+    for await (const event of kv.watch('key')) if (event.kind === 'value') seen.push(event.value);
+  });
+  await a(() => kv.set('key', 'before'));
+  await until(() => seen.includes('before'));
+  const loseEverything = async ({ signal }: Hold): Promise<void> => {
+    await Promise.all(servers.map((server) => server.kill()));
+    for (const server of servers) server.loseFiles();
+    await Promise.all(servers.map((server) => server.begin()));
+    await until(() => signal.aborted, 'the lock to be lost');
+  };
+  await assert.rejects(
+    a(() => withLock('lock', loseEverything)),
+    { code: 'lock_lost' },
+  );
+  await until(() => a.log.entries.some(({ code }) => code === 'backend_data_lost'));
+  await a(() => withLock('lock', (lock) => kv.set('key', 'after', { holding: lock })));
+  await until(() => seen.includes('after'));
 });
 
 test('startQuorate rejects a server that could lose writes', { skip }, async (t) => {

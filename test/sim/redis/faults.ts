@@ -127,7 +127,7 @@ export class Faults {
         return this.#restore(address, this.#filesFor(kind, address));
       case 'add':
       case 'remove':
-        return void this.#resize(instance, kind, address);
+        return this.#resizeConcurrently(instance, kind, address);
       case 'wrongUrl':
         return this.#startWithWrongUrl(instance, address, forMs);
       case 'break':
@@ -161,6 +161,13 @@ export class Faults {
     if (this.#isReckless || invariants.config === undefined) return true;
     // A removal may leave two servers, which tolerate no loss.
     return unsettled < addresses.length - quorumSize(addresses.length) && this.#world.nowMs >= this.#resizingUntilMs;
+  }
+
+  /** Sometimes a second operator adds a server at the same moment, so that two proposals compete. */
+  #resizeConcurrently(instance: Instance, kind: 'add' | 'remove', address: string): void {
+    const { random, instances } = this.#world;
+    void this.#resize(instance, kind, address);
+    if (random.chance(0.3)) void this.#resize(random.pick(instances), 'add', address);
   }
 
   async #resize({ backend }: Instance, kind: 'add' | 'remove', address: string): Promise<void> {

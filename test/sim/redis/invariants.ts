@@ -59,7 +59,8 @@ export class Invariants {
     const members = [{ name: address, id: 'other@1' }];
     const config = JSON.stringify({ cluster: 'other', epoch: 99, size: 1, members, syncEpoch: 1, prev: null });
     const fields = { id: 'other@1', run: server.run, epoch: '00000099', synced: '00000001', config };
-    server.restore(new Map([[HASH, new Map(Object.entries(fields))]]));
+    const voting = { toVote: '00000001', toBeComplete: '00000001', clock: '0'.repeat(16), floor: '0'.repeat(40) };
+    server.restore(new Map([[HASH, new Map(Object.entries({ ...fields, ...voting }))]]));
     this.#foreign.add(server);
   }
 
