@@ -182,7 +182,7 @@ test('a damaged cookie file ends with 6, and the cookie is readable by its owner
   assert.equal(statSync(join(folder, 'cookie')).mode & 0o777, 0o600);
   chmodSync(join(folder, 'cookie'), 0o600);
   writeFileSync(join(folder, 'cookie'), '\n');
-  assertFailure(await machine.run(['node', '1', '--data-dir', folder, '--eval', '1']), 'state', /holds no cookie/);
+  assertFailure(await machine.run(['node', '1', '--data-dir', folder, '--eval', '1']), 'state', /cookie is empty/);
 });
 
 /** `QUORATE` in the line stands for the command. */
