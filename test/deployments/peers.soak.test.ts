@@ -6,6 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { NamespaceNetwork, skipWithoutNamespaces } from '../faults/namespaces.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 import { skipWithoutMounts } from '../kit/machine.ts';
+import { freePort } from '../kit/ports.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { Journal, PROGRAM } from './journal.ts';
@@ -86,6 +87,21 @@ test('three hosts with a list of peers go through a rolling deploy and a partiti
   await fleet.untilWorking(...hosts, 4);
   assert.equal(fleet.journal.entries('ready').at(-1)?.value, 'quorate-7000@10.77.0.4');
   fleet.journal.assertCorrect();
+});
+
+test('instances that start at once on one machine take different entries', async (t) => {
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const settings = {
+    QUORATE_PEERS: ports.map((port) => `127.0.0.1:${port}`).join(),
+    QUORATE_COOKIE: 'secret',
+    XDG_STATE_HOME: temporaryDirectory(t),
+    ...new Journal(t).environment,
+  };
+  const instances = ports.map(() => startProgram(t, process.execPath, [PROGRAM], settings));
+  const started = await Promise.all(instances.map((instance) => instance.printed(/node_started: quorate-(\d+)@/)));
+  for (const instance of instances) instance.kill();
+  await Promise.all(instances.map((instance) => instance.ended()));
+  assert.deepEqual(new Set(started.map(([, port]) => Number(port))), new Set(ports));
 });
 
 test('pods bootstrap from DNS, and return with their disks at new addresses', { skip }, async (t) => {

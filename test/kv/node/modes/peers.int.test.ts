@@ -15,7 +15,7 @@ import { COMMAND } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
 
-test('three instances with the same settings start at once on one machine, and the command reaches them', async (t) => {
+test('three instances with the same settings share one machine, and the command reaches them', async (t) => {
   const [journal, home, epmdPort] = [new Journal(t), temporaryDirectory(t), await freePort()];
   const ports = [await freePort(), await freePort(), await freePort()];
   const peers = ports.map((port) => `127.0.0.1:${port}`);
@@ -30,7 +30,11 @@ test('three instances with the same settings start at once on one machine, and t
     return command.output();
   };
 
-  const instances = ports.map(() => run([PROGRAM], withPeers));
+  const instances: Program[] = [];
+  while (instances.length < 3) {
+    instances.push(run([PROGRAM], withPeers));
+    await instances.at(-1)?.printed(/node_started/);
+  }
   await journal.untilWorking(instances.map(({ child }) => child.pid));
   assert.deepEqual(readdirSync(join(home, 'quorate')).map(decodeURIComponent).sort(), names);
   await assert.rejects(once(connect(epmdPort, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' });
