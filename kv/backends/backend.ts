@@ -32,8 +32,8 @@ export interface BackendHost {
   readonly env: Env;
   /** Keeps the keys of this application apart from those of others. */
   readonly namespace: string;
-  /** Loads a package that the application has installed. Rejects with `module_not_found`. */
-  load(name: string): Promise<unknown>;
+  /** Loads an export of a package that the application has installed. Rejects with `module_not_found`. */
+  load(name: string, exported?: string): Promise<unknown>;
   /** `outage` has changed. */
   onOutageChange(): void;
   /**

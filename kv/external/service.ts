@@ -149,7 +149,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     const host: BackendHost = {
       env: this.#at.env,
       namespace,
-      load: (name) => this.#at.spawner.loadExport(name, 'default', 'startQuorate'),
+      load: (name, exported = 'default') => this.#at.spawner.loadExport(name, exported, 'startQuorate'),
       onOutageChange: () => this.#onOutageChange(),
       onDataLost: () => this.#onDataLost(),
       warn: (detail) => this.#log({ code: 'backend_degraded', detail }),

@@ -146,7 +146,7 @@ export async function openInstance(
     namespace,
     load: (name) =>
       name === client
-        ? Promise.resolve({ redis, ioredis }[client])
+        ? Promise.resolve({ redis: redis.createClient, ioredis }[client])
         : Promise.reject(new QuorateError('module_not_found', name)),
     onOutageChange: () => undefined,
     onDataLost: () => (reported.dataLosses += 1),

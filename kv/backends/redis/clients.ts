@@ -16,14 +16,12 @@ export interface Client {
 /** `onError` is called when the connection fails. */
 export type CreateClient = (url: string, onError: (error: unknown) => void) => Client;
 
-interface NodeRedis {
-  createClient(options: object): Pick<Client, 'connect' | 'subscribe'> & {
-    readonly isOpen: boolean;
-    on(event: string, listener: (error: unknown) => void): unknown;
-    sendCommand(command: readonly string[]): Promise<unknown>;
-    disconnect(): Promise<void>;
-  };
-}
+type CreateNodeRedis = (options: object) => Pick<Client, 'connect' | 'subscribe'> & {
+  readonly isOpen: boolean;
+  on(event: string, listener: (error: unknown) => void): unknown;
+  sendCommand(command: readonly string[]): Promise<unknown>;
+  disconnect(): Promise<void>;
+};
 
 type IoRedis = new (
   url: string,
@@ -37,20 +35,22 @@ type IoRedis = new (
 
 /** Rejects with `module_not_found`. */
 export async function loadClient(host: BackendHost): Promise<CreateClient> {
-  const load = (name: string): Promise<unknown> =>
-    host.load(name).catch((error: unknown) => (hasCode(error, 'module_not_found') ? null : Promise.reject(error)));
-  const redis = await load('redis');
-  if (redis !== null) return (url, onError) => createNodeRedis(redis as NodeRedis, url, onError);
-  const ioredis = await load('ioredis');
+  const load = (name: string, exported: string): Promise<unknown> =>
+    host
+      .load(name, exported)
+      .catch((error: unknown) => (hasCode(error, 'module_not_found') ? null : Promise.reject(error)));
+  const redis = await load('redis', 'createClient');
+  if (redis !== null) return (url, onError) => createNodeRedis(redis as CreateNodeRedis, url, onError);
+  const ioredis = await load('ioredis', 'default');
   if (ioredis !== null) return (url, onError) => createIoRedis(ioredis as IoRedis, url, onError);
   throw redisError('redis_client_missing', {});
 }
 
-function createNodeRedis(redis: NodeRedis, url: string, onError: (error: unknown) => void): Client {
+function createNodeRedis(createClient: CreateNodeRedis, url: string, onError: (error: unknown) => void): Client {
   // `disconnect` does not reach a socket that is still connecting, but the signal does.
   const closing = new AbortController();
   const socket = { reconnectStrategy: false, signal: closing.signal };
-  const client = redis.createClient({ url, RESP: 2, disableOfflineQueue: true, socket });
+  const client = createClient({ url, RESP: 2, disableOfflineQueue: true, socket });
   client.on('error', onError);
   return {
     connect: () => client.connect(),

@@ -106,7 +106,7 @@ export class RedisWorld {
     const host: BackendHost = {
       env: life.env,
       namespace: NAMESPACE,
-      load: () => Promise.resolve({ createClient }),
+      load: () => Promise.resolve(createClient),
       onOutageChange: () => this.note(instance.place, 'outage', instance.backend?.outage ?? 'none'),
       onDataLost: () => this.note(instance.place, 'data lost'),
       warn: (detail) => this.note(instance.place, 'warn', detail),
