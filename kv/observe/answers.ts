@@ -65,6 +65,8 @@ export interface ObservedCondition {
 /** The part of `ClusterStatus` that is shown. */
 export interface StoreStatus {
   readonly cluster: string | null;
+  /** Null if the nodes store the data themselves. */
+  readonly backend: string | null;
   /** Whether a quorum votes in every bucket of the node. */
   readonly hasQuorum: boolean;
   readonly connected: number;

@@ -68,9 +68,9 @@ function operationFigures(kind: OperationFigures['kind'], operations: ProposerMe
 }
 
 function storeStatus(status: ClusterStatus, reasons: readonly Reason[]): StoreStatus {
-  const { cluster, connected, clusterSize, configuration, nonVoters, buckets } = status;
+  const { cluster, backend = null, connected, clusterSize, configuration, nonVoters, buckets } = status;
   const warnings = status.warnings.map((warning) => ({ code: warning.code, message: logTextOf(CONDITIONS, warning) }));
   const conditions = [...reasons, ...warnings].map(({ code, message }) => ({ code, text: message }));
   const hasQuorum = isAnswered(status);
-  return { cluster, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
+  return { cluster, backend, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
 }

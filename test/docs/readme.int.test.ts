@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
 import type { ClusterAnswer, WorkAnswer } from '../../kv/observe/answers.ts';
+import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
@@ -55,7 +56,8 @@ function withSetup(all: Block[]): Block[] {
 for (const block of blocks) {
   const { path, language, line, code } = block;
   const isOnRedis = code.includes('REDIS_URLS');
-  const skip = isOnRedis && skipWithoutRedis();
+  const isOnPostgres = code.includes('DATABASE_URL');
+  const skip = (isOnRedis && skipWithoutRedis()) || (isOnPostgres && skipWithoutPostgres());
   test(`the ${language} block of ${path} line ${line} holds`, { skip }, async (t) => {
     if (language === 'sh') return assert.deepEqual(checkCommands(code, help), []);
     if (language === 'ts') assert.deepEqual(await findTypeErrors(code), []);
@@ -63,7 +65,9 @@ for (const block of blocks) {
     if (isForThree(block)) return runOnThree(block);
     const { status, printed, stderr } = isOnRedis
       ? await runProgram(block, { REDIS_URLS: await startUrls(t) }, ['redis'])
-      : await runProgram(block);
+      : isOnPostgres
+        ? await runProgram(block, { DATABASE_URL: (await PostgresServer.start(t)).url }, ['pg'])
+        : await runProgram(block);
     assert.deepEqual(
       { status, printed, stderr: status === 0 ? '' : stderr },
       { status: 0, printed: promisedLines(code), stderr: '' },
@@ -71,16 +75,16 @@ for (const block of blocks) {
   });
 }
 
-/** The quick start takes its node name from the command line and runs as three instances. */
+/** The quick start keeps running, and is started in three terminals. */
 function isForThree({ code }: Program): boolean {
-  return code.includes('process.argv[2]');
+  return code.includes("console.log('Dashboard:'");
 }
 
 /** Checks that no tick runs twice, that ticks continue after a kill, and that the dashboard shows the schedule. */
 function runOnThree(program: Program): Promise<void> {
   return withProgram(program, [], async ({ args, ...place }) => {
-    const nodes = ['n1', 'n2', 'n3'].map((name) => {
-      const child = spawn(process.execPath, [...args, name], { ...place, stdio: ['ignore', 'pipe', 'ignore'] });
+    const nodes = [1, 2, 3].map(() => {
+      const child = spawn(process.execPath, args, { ...place, stdio: ['ignore', 'pipe', 'ignore'] });
       const lines: string[] = [];
       createInterface(child.stdout).on('line', (line) => lines.push(line));
       return { child, lines, ended: once(child, 'close') };
@@ -89,13 +93,13 @@ function runOnThree(program: Program): Promise<void> {
       nodes.flatMap(({ lines }) => lines.filter((line) => line.startsWith(what)));
     const ask = async <T>(path: string): Promise<T> =>
       (await (await fetch(`${said('Dashboard:')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
-    const allVote = async (): Promise<boolean> => {
-      const { status } = await ask<ClusterAnswer>('cluster');
-      return status?.connected === 3 && status.conditions.length === 0;
+    const allAreShown = async (): Promise<boolean> => {
+      const { status, nodes: shown } = await ask<ClusterAnswer>('cluster');
+      return shown.length === 3 && status?.conditions.length === 0;
     };
     try {
       await until(
-        async () => said('Dashboard:').length === 3 && said('Running').length > 0 && allVote(),
+        async () => said('Dashboard:').length === 3 && said('Running').length > 0 && allAreShown(),
         'a tick',
         60_000,
       );

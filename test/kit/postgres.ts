@@ -66,8 +66,13 @@ export class PostgresServer {
     });
   }
 
+  /** This URL also works from other network namespaces. */
+  get socketUrl(): string {
+    return `postgres://test@${encodeURIComponent(this.#options.cwd)}:${this.port}/postgres`;
+  }
+
   async resume(): Promise<void> {
-    const args = ['-D', 'data', '-h', '127.0.0.1', '-p', String(this.port), '-k', '', '-F'];
+    const args = ['-D', 'data', '-h', '127.0.0.1', '-p', String(this.port), '-k', this.#options.cwd, '-F'];
     this.#server = await this.#spawn(join(this.#programs, 'postgres'), args, 'ready to accept connections');
   }
 

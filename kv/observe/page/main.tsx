@@ -89,6 +89,7 @@ function App(): JSX.Element {
 
 function quorumText({ status }: ClusterAnswer): string {
   if (status === null) return 'starting';
+  if (status.backend !== null) return `${status.backend} ${status.hasQuorum ? 'connected' : 'unavailable'}`;
   return `${status.hasQuorum ? 'quorum' : 'no quorum'}, ${status.connected} of ${status.clusterSize}`;
 }
 
@@ -104,7 +105,8 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
   const isWhole = status !== null && status.connected >= status.clusterSize;
   const health = status?.hasQuorum !== true ? 'broken' : 'well';
   const spare = config == null ? 0 : config.members.filter(({ state }) => state === 'voting').length - config.quorum;
-  const members = config?.members.length ?? 0;
+  const [members, noun] =
+    status?.backend == null ? [config?.members.length ?? 0, 'member'] : [nodes.length, 'instance'];
   const answering = nodes.filter(({ silent }) => silent === null);
   return (
     <header class="top">
@@ -114,7 +116,7 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
       <Pill health={health}>{quorumText(cluster)}</Pill>
       {health === 'well' && !isWhole && spare === 0 && <Pill health="soon">one more loss stops the store</Pill>}
       <span class="soft sub">
-        {members} {members === 1 ? 'member' : 'members'}
+        {members} {members === 1 ? noun : `${noun}s`}
         {nodes.length > members && `, ${nodes.length - members} more`}
       </span>
       <span class="grow" />

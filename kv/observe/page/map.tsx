@@ -37,8 +37,8 @@ const reachText = (reach: Reach): string =>
 export function ReachMap(): JSX.Element {
   const { cluster } = useSeen();
   const voters = new Set(cluster.status?.configuration?.members.map(({ name }) => name));
-  const members = cluster.nodes.filter(({ node }) => voters.has(node));
-  const nonVoters = cluster.nodes.filter(({ node }) => !voters.has(node));
+  const members = cluster.nodes.filter(({ node }) => voters.has(node) || cluster.status?.backend != null);
+  const nonVoters = cluster.nodes.filter((node) => !members.includes(node));
   const isSmall = members.length <= MEMBERS_DRAWN_MAX && nonVoters.length <= NON_VOTERS_DRAWN_MAX;
   return isSmall ? <Net members={members} nonVoters={nonVoters} /> : <Grid members={members} nonVoters={nonVoters} />;
 }

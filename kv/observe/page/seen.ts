@@ -30,6 +30,9 @@ export type Health = 'well' | 'soon' | 'broken' | 'none';
 
 /** What a node is to the store, in a word, and how that is. */
 export function roleOf({ status }: ClusterAnswer, { node, silent }: ObservedNode): readonly [string, Health] {
+  // Such a node is listed because it has a lease. It may run without accepting connections.
+  if (status?.backend != null && silent !== 'late')
+    return silent === null ? ['running', 'well'] : ['not linked', 'none'];
   const member = status?.configuration?.members.find(({ name }) => name === node);
   if (member?.state === 'missing' || silent === 'gone') return ['down', 'broken'];
   if (silent === 'late') return ['does not answer', 'soon'];

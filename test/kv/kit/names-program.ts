@@ -75,9 +75,10 @@ async function carryOut({ op, args }: NamesCommand): Promise<unknown> {
     case 'addToMany':
       return addToMany(args[0] as number);
     case 'stop': {
-      const startedMs = performance.now();
+      const [startedMs, before] = [performance.now(), process.cpuUsage()];
       await quorate.stop();
-      return performance.now() - startedMs;
+      const { user, system } = process.cpuUsage(before);
+      return [performance.now() - startedMs, (user + system) / 1000];
     }
   }
 }

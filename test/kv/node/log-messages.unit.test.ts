@@ -171,6 +171,7 @@ const NODE: Samples<NodeLogFields> = {
   ...CONDITIONS,
   ...failures,
   node_started: [
+    { node: 'n1@db1', memory: [], disk: [], backend: 'postgres', namespace: 'default' },
     { node: 'n1@db1', memory: ['Paxtor', 'PaxosKV'], disk: [] },
     { node: 'n1@db1', memory: [], disk: ['PaxosKV'] },
     { node: 'quorate-41001-9f3a@127.0.0.1', memory: [], disk: ['PaxosKV'], dataDir: '/srv/app/.quorate' },
