@@ -14,6 +14,8 @@ export function forTests(cache: string): NodeJS.ProcessEnv {
     // idle schedulers would spin, on cores that others need
     ERL_AFLAGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
     ...rest,
+    // On a CI runner in a pod, local mode would be refused.
+    KUBERNETES_SERVICE_HOST: undefined,
   };
 }
 
