@@ -10,7 +10,7 @@ import { request, type RequestOptions } from '../membership/ask.ts';
 import { acceptorName } from '../server/bucket-names.ts';
 import { markInternal } from '../server/processes.ts';
 import { createBucketContext, type SweepTimes } from './context.ts';
-import { isExternal } from './external/store.ts';
+import { isExternal } from './external.ts';
 import { bucketTree } from './tree.ts';
 
 export interface BucketOptions {

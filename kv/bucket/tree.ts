@@ -3,7 +3,7 @@ import type { ChildSpec, SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName } from '../server/bucket-names.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import type { BucketContext } from './context.ts';
-import { ExternalProposerServer } from './external/proposer-server.ts';
+import { startExternalProposer } from './external.ts';
 import { LearnerServer } from './learner/learner-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 
@@ -22,10 +22,10 @@ export function bucketTree(shared: BucketContext, isExternal: boolean): Supervis
   };
   const proposer: ChildSpec = {
     id: 'proposer',
-    start: (self) => {
-      const options = { self, name: proposerName(bucket) };
-      return isExternal ? ExternalProposerServer.startLink(shared, options) : ProposerServer.startLink(shared, options);
-    },
+    start: (self) =>
+      isExternal
+        ? startExternalProposer(shared, self)
+        : ProposerServer.startLink(shared, { self, name: proposerName(bucket) }),
   };
   const children = isExternal ? [learner, proposer] : [learner, acceptor, proposer];
   return { ...RESTARTS, children };

@@ -28,25 +28,24 @@ import type { Backend, BackendHost, Page } from '../backends/backend.ts';
 import { openPostgres } from '../backends/postgres/postgres.ts';
 import { openRedis, type RedisBackend } from '../backends/redis/backend.ts';
 import { KEEP, registerKey } from '../backends/registers.ts';
-import { externalStores, type ExternalStore } from '../bucket/external/store.ts';
-import { bucketPrefix } from '../bucket/external/stored-cell.ts';
-import { leaseKey } from '../coordination/leases/lease.ts';
-import { callService } from '../coordination/service/client.ts';
+import { proposerStarts } from '../bucket/external.ts';
 import { LOCK_SERVER } from '../coordination/service/messages.ts';
-import { asStoreError, noQuorum } from '../errors.ts';
+import { asStoreError } from '../errors.ts';
 import { isClusterCall, isClusterCast, type ClusterCall, type ClusterCast } from '../membership/calls.ts';
 import { refusal } from '../membership/error-messages.ts';
 import { CLUSTER_LOG, describeConditions, type ClusterLogEvent, type Condition } from '../membership/log-messages.ts';
 import type { ClusterRequest, RequestAnswer } from '../membership/state.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { Subscribers } from '../membership/subscribers.ts';
+import { proposerName } from '../server/bucket-names.ts';
 import { randomId } from '../server/random-id.ts';
 import type { Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
-import { pause } from '../server/waiting.ts';
 import { externalError } from './error-messages.ts';
-import { Instances } from './instances.ts';
+import { ExternalProposerServer } from './proposer-server.ts';
 import { isRedisCall, type RedisCall } from './redis-servers.ts';
+import { ExternalStore, externalStores } from './store.ts';
+import { bucketPrefix } from './stored-cell.ts';
 
 export type BackendSettings =
   { readonly kind: 'postgres'; readonly url: string } | { readonly kind: 'redis'; readonly urls: readonly string[] };
@@ -65,20 +64,12 @@ export interface ExternalArgs {
   readonly buckets: readonly string[];
 }
 
-/** What the lock server needs in addition. */
-export interface RunningStore extends ExternalStore {
-  readonly instances: Instances;
-  /** How long from now this node must not take a lease. */
-  leaseDelayMs(): number;
-}
-
 type ServiceCall = ClusterCall | RedisCall;
 
 const TICK: Atom = nameAtom('$tick');
 const TICK_MS = 1000;
 /** A database that is started together with the application gets this long to come up. */
 const START_MS = 10_000;
-const LEASE_POLL_MS = 20;
 const COOKIE_KEY = registerKey('cookie', '$node', 'cookie', 'default');
 
 const isAnyDown = isDown();
@@ -86,15 +77,14 @@ const isAnyDown = isDown();
 export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast, ExternalArgs> {
   protected override readonly asks: Shape = (call) => isClusterCall(call) || isRedisCall(call);
   protected override readonly tells: Shape = isClusterCast;
-  readonly #buckets = new Set<string>();
   #args!: ExternalArgs;
   #at!: Scheduler;
   #subscribers!: Subscribers;
   #logLimit!: LogLimit;
   #backend!: Backend;
-  #instances: Instances | null = null;
+  /** Null until the backend has answered for the first time. */
+  #store: ExternalStore | null = null;
   #isOutageLogged = false;
-  #leasesFromMs = 0;
 
   protected override async begin(args: ExternalArgs): Promise<InitResult<null>> {
     const { self } = this;
@@ -110,9 +100,12 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     } catch (error) {
       return Next.fail(tuple2(Exit.shutdown, error));
     }
-    this.#instances = new Instances(self, this.#backend);
-    externalStores.set(at, this.#storeOf(this.#instances));
-    onAbort(self.signal, () => externalStores.delete(at));
+    const store = (this.#store = new ExternalStore(self, this.#backend));
+    externalStores.set(at, store);
+    proposerStarts.set(at, (shared, supervisor) =>
+      ExternalProposerServer.startLink({ shared, store }, { self: supervisor, name: proposerName(shared.bucket) }),
+    );
+    onAbort(self.signal, () => externalStores.delete(at) && proposerStarts.delete(at));
     self.sendAfter(TICK_MS, self.pid, TICK);
     return Next.ok(null);
   }
@@ -176,23 +169,6 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     if (!hasCookie) await outside.setCookie(nodeName, String(current?.value));
   }
 
-  #storeOf(instances: Instances): RunningStore {
-    const [at, backend] = [this.#at, this.#backend];
-    return {
-      service: this.self.pid,
-      backend,
-      instances,
-      ownLease: (timeoutMs) => ownLease(at, timeoutMs),
-      isLeaseLive: async (lease, timeoutMs) => (await backend.read(leaseKey(lease), { timeoutMs })) !== null,
-      onLeaseEnd: (listener) => instances.onLeaseEnd(listener),
-      leaseDelayMs: () => Math.max(0, this.#leasesFromMs - at.env.now()),
-      onBucketUp: (bucket, stopped) => {
-        this.#buckets.add(bucket);
-        onAbort(stopped, () => this.#buckets.delete(bucket));
-      },
-    };
-  }
-
   #onOutageChange(): void {
     const [condition] = this.#conditions();
     if (condition === undefined && this.#isOutageLogged)
@@ -208,14 +184,13 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
    */
   #onDataLost(): void {
     const { self } = this;
-    const { external, leaseMs, buckets } = this.#args;
-    if (self.signal.aborted) return;
-    this.#leasesFromMs = this.#at.env.now() + leaseMs;
+    const { external, leaseMs } = this.#args;
+    if (self.signal.aborted || this.#store === null) return;
+    this.#store.leasesFromMs = this.#at.env.now() + leaseMs;
     const server = self.whereis(LOCK_SERVER);
     if (server !== undefined) self.exit(server, Exit.shutdown);
     this.#log({ code: 'backend_data_lost', backend: external.backend.kind, leaseMs });
-    for (const bucket of new Set([...buckets, ...this.#buckets]))
-      this.#subscribers.publish({ kind: 'dataLost', bucket });
+    for (const bucket of this.#store.buckets) this.#subscribers.publish({ kind: 'dataLost', bucket });
     // This fails only if the backend goes back once more, which repeats it.
     this.#adoptCookie(Infinity).catch(() => undefined);
   }
@@ -224,7 +199,8 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     if (request.kind === 'leave') return null;
     if (request.kind !== 'destroyBucket') return refusal('no_voters', { backend: this.#args.external.backend.kind });
     const { bucket } = request;
-    if (this.#buckets.has(bucket)) return refusal('bucket_running', { bucket, nodes: [this.self.node] });
+    if (this.#store?.buckets.has(bucket) === true)
+      return refusal('bucket_running', { bucket, nodes: [this.self.node] });
     for (let cursor: string | null = ''; cursor !== null;) {
       const page: Page = await this.#backend.page(bucketPrefix(bucket), cursor);
       await Promise.all(page.registers.map(({ key }) => this.#backend.change(key, () => null)));
@@ -250,7 +226,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     const { external, buckets } = this.#args;
     const conditions = this.#conditions();
     const hasQuorum = conditions.length === 0;
-    const nodes = this.#instances?.nodes() ?? [node];
+    const nodes = this.#store?.instances.nodes() ?? [node];
     return {
       node,
       cluster: external.namespace,
@@ -262,7 +238,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
       members: [],
       nonVoters: nodes,
       configuration: null,
-      buckets: [...new Set([...buckets, ...this.#buckets])]
+      buckets: [...new Set([...buckets, ...(this.#store?.buckets ?? [])])]
         .sort()
         .map((bucket) => ({ bucket, nodes: [node], hasQuorum, isRequired: buckets.includes(bucket) })),
       conditions,
@@ -278,15 +254,5 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
   #log(event: ClusterLogEvent): void {
     const { node, pid } = this.self;
     logChannel.publish({ creation: pid.creation, line: logLine(CLUSTER_LOG, node, event) });
-  }
-}
-
-async function ownLease(at: Scheduler, timeoutMs: number): Promise<string> {
-  for (const untilMs = at.env.now() + timeoutMs; ; await pause(at.env, LEASE_POLL_MS)) {
-    const lease = await callService(at, { kind: 'lease' }, timeoutMs).catch(
-      (error: unknown) => (asStoreError(error), null),
-    );
-    if (lease !== null) return lease;
-    if (at.env.now() >= untilMs || !externalStores.has(at)) throw noQuorum('Paxtor');
   }
 }

@@ -3,7 +3,6 @@ import type { Pid, Self } from '../../runtime/index.ts';
 import { innerOf, invalidArgument, onAbort, runProcess, type Scheduler } from '../../runtime/internal.ts';
 import { Supervisor, type ChildSpec } from '../../supervisors/index.ts';
 import { PaxosRegisters } from '../backends/paxos.ts';
-import { externalStores } from '../bucket/external/store.ts';
 import { installGlobalNames } from '../coordination/global-names.ts';
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
 import { callService } from '../coordination/service/client.ts';
@@ -11,7 +10,7 @@ import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/service/messages.ts';
 import { LockServer } from '../coordination/service/server.ts';
 import { NAMES_SERVER } from '../coordination/singletons/messages.ts';
 import { NamesServer } from '../coordination/singletons/names-server.ts';
-import type { RunningStore } from '../external/service.ts';
+import { externalStores } from '../external/store.ts';
 import { asStoreError } from '../errors.ts';
 import { markInternal } from '../server/processes.ts';
 import { incarnationAt } from './incarnation.ts';
@@ -35,7 +34,7 @@ export function readLeaseMs(operation: string, leaseMs: number = LEASE_MS_DEFAUL
 export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings): ChildSpec {
   const start = (self: Self): Promise<Pid> => {
     const at = innerOf(self).scheduler;
-    const store = externalStores.get(at) as RunningStore | undefined;
+    const store = externalStores.get(at);
     const args =
       store === undefined
         ? { registers: new PaxosRegisters(at, LOCK_BUCKET), leaseMs, incarnation: incarnationAt(at, leavesChildren) }
@@ -43,7 +42,7 @@ export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings
             registers: store.backend,
             leaseMs,
             incarnation: incarnationAt(at, leavesChildren, (node) => store.instances.wasLinked(node)),
-            permanentAfterMs: store.leaseDelayMs(),
+            permanentAfterMs: Math.max(0, store.leasesFromMs - at.env.now()),
           };
     return LockServer.startLink(args, { self, name: LOCK_SERVER });
   };

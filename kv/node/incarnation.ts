@@ -28,8 +28,8 @@ const isDescription = object({
 
 /**
  * `leavesChildren`: work under the node's locks can outlive its OS process, so the end of that process proves nothing.
- * `isNeighbor` must confirm that a node with a loopback name is on this machine, because two machines can describe their
- * process tables alike. That is always so in a cluster whose nodes must be connected.
+ * `isNeighbor` must confirm that a node with a loopback name is on this machine, because two machines can describe
+ * their process tables alike. That is always so in a cluster whose nodes must be connected.
  */
 export function incarnationAt(
   at: Scheduler,

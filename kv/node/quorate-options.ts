@@ -25,9 +25,8 @@ import type { BucketsByStorage } from './log-messages.ts';
 export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 /**
- * All options are optional. What is not given comes from the environment: `QUORATE_LOCAL`, `_NAME`,
- * `_COOKIE`, `_CLUSTER_SIZE`, `_PEERS`, `_LISTEN` (`HOST:PORT`), `_DATA_DIR`, `_STORAGE`, `_TLS_CERT`,
- * `_TLS_KEY`, `_TLS_CA`, or from the file that the same name with `_FILE` says.
+ * `peers`, `postgres` and `redis` each select a deployment mode. Without them the node runs in local mode. An option
+ * that is not given can come from a `QUORATE_*` environment variable; docs/deploy.md lists them.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptions {
   /**

@@ -22,7 +22,7 @@ import {
   subscribe,
   type EventOf,
 } from '../../runtime/internal.ts';
-import { EXTERNAL_MODE } from '../bucket/external/store.ts';
+import { EXTERNAL_MODE } from '../bucket/external.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { standInName } from '../server/bucket-names.ts';
 import { STOPPING } from '../server/cast.ts';

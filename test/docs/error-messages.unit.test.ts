@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
-import { EXTERNAL_BUCKET_ERRORS } from '../../kv/bucket/external/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/external/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
@@ -103,7 +102,6 @@ test('the messages of all errors match the snapshot', () => {
       COORDINATION_ERRORS,
       NODE_ERRORS,
       EXTERNAL_ERRORS,
-      EXTERNAL_BUCKET_ERRORS,
       POSTGRES_ERRORS,
       REDIS_ERRORS,
     ]

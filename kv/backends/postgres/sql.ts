@@ -3,7 +3,7 @@
  * session, so it works through a pooler in transaction mode. The server starts only when it has the whole message, and
  * commits before it sends anything large, so an instance that freezes cannot keep the counter locked.
  *
- * That protocol has no parameters. The only literals are numbers, base64, and the namespace and the writer, which need no quoting.
+ * That protocol has no parameters. The literals are numbers, base64 and checked names, which need no escaping.
  */
 import { createHash } from 'node:crypto';
 import { RETENTION, ROWS_MAX, type Batch, type Exchange, type Reply, type Row } from './exchange.ts';

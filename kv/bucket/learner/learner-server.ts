@@ -16,7 +16,7 @@ import {
 } from '../../../supervisors/index.ts';
 import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
-import { isExternal } from '../external/store.ts';
+import { isExternal } from '../external.ts';
 import { isTakenTerm, learnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
 import { isSelector, type Selector } from '../../server/selector.ts';

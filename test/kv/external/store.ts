@@ -1,4 +1,4 @@
-/** The behavior of the public API on an external backend. Postgres and Redis both run it with `describeExternalStore`. */
+/** The public API on an external backend. Postgres and Redis both run these checks with `describeExternalStore`. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, it, type TestContext } from 'node:test';
@@ -16,8 +16,8 @@ import {
   type QuorateOptions,
   type WatchEvent,
 } from '../../../kv/index.ts';
-import { externalStores, type ExternalStore } from '../../../kv/bucket/external/store.ts';
-import { bucketPrefix } from '../../../kv/bucket/external/stored-cell.ts';
+import { externalStores, type ExternalStore } from '../../../kv/external/store.ts';
+import { bucketPrefix } from '../../../kv/external/stored-cell.ts';
 import { Exit, tuple, type Pid } from '../../../runtime/index.ts';
 import { GenServer, Next, Supervisor, type InitResult } from '../../../supervisors/index.ts';
 import { LogRecorder } from '../../kit/log.ts';

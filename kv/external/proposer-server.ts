@@ -2,8 +2,8 @@
  * The process `<bucket>.Proposer` in Postgres and Redis mode. It takes the same messages as in Paxos mode, runs them on
  * the backend, and feeds the bucket's learner with the backend's hints.
  */
-import { Exit, isDown, type Down } from '../../../runtime/index.ts';
-import { innerOf, onAbort, reasonOf, tuple2 } from '../../../runtime/internal.ts';
+import { Exit, isDown, type Down } from '../../runtime/index.ts';
+import { innerOf, onAbort, reasonOf, tuple2 } from '../../runtime/internal.ts';
 import {
   Next,
   type Call,
@@ -12,40 +12,33 @@ import {
   type From,
   type InitResult,
   type RequestOf,
-} from '../../../supervisors/index.ts';
-import { replyTo } from '../../../supervisors/server/call.ts';
-import type { HintListener } from '../../backends/registers.ts';
-import { asStoreError } from '../../errors.ts';
-import { readChange, type Change } from '../../paxos/change.ts';
-import type { Cell, Key } from '../../paxos/messages.ts';
-import type { Operation } from '../../paxos/operation.ts';
-import { takeOrDrop } from '../../server/cast.ts';
-import { sleepInProcess } from '../../server/processes.ts';
-import { isSelector, type Selector } from '../../server/selector.ts';
-import { isText, orNull, union, type Shape } from '../../server/shape.ts';
-import { StoreServer } from '../../server/store-server.ts';
-import type { BucketContext } from '../context.ts';
-import { headOf } from '../listing.ts';
-import { ClientService } from '../proposer/client-service.ts';
-import { OperationCounts } from '../proposer/operation-counts.ts';
-import type { ProposerCall } from '../proposer/proposer-server.ts';
-import { isCancelTerm, isRunTerm, type Settle, type Settled } from '../requests.ts';
-import { bucketError } from './error-messages.ts';
+} from '../../supervisors/index.ts';
+import { replyTo } from '../../supervisors/server/call.ts';
+import type { HintListener } from '../backends/registers.ts';
+import { asStoreError } from '../errors.ts';
+import { readChange, type Change } from '../paxos/change.ts';
+import type { Key } from '../paxos/messages.ts';
+import type { Operation } from '../paxos/operation.ts';
+import { takeOrDrop } from '../server/cast.ts';
+import { isSelector, type Selector } from '../server/selector.ts';
+import { isText, orNull, union, type Shape } from '../server/shape.ts';
+import { StoreServer } from '../server/store-server.ts';
+import type { BucketContext } from '../bucket/context.ts';
+import type { Heads, PageRequest } from '../bucket/external.ts';
+import { headOf } from '../bucket/listing.ts';
+import { ClientService } from '../bucket/proposer/client-service.ts';
+import { OperationCounts } from '../bucket/proposer/operation-counts.ts';
+import type { ProposerCall } from '../bucket/proposer/proposer-server.ts';
+import { isCancelTerm, isRunTerm, type Settle, type Settled } from '../bucket/requests.ts';
+import { externalStoreError } from './error-messages.ts';
 import { Expiry } from './expiry.ts';
 import { ExternalKeys } from './keys.ts';
-import { externalStores, type ExternalStore } from './store.ts';
+import type { ExternalStore } from './store.ts';
 import { decodeCell, fromRegisterKey, type StoredCell } from './stored-cell.ts';
 
-export interface PageRequest {
-  readonly kind: 'page';
-  readonly selector: Selector | null;
-  readonly cursor: string;
-}
-
-/** The cells of a page without their values. */
-export interface Heads {
-  readonly cells: readonly (readonly [Key, Cell])[];
-  readonly cursor: string | null;
+export interface ProposerArgs {
+  readonly shared: BucketContext;
+  readonly store: ExternalStore;
 }
 
 type ExternalCall =
@@ -53,10 +46,9 @@ type ExternalCall =
   /** The reply is null if the backend is unavailable. */
   | Call<PageRequest, Heads | null>;
 
-const SERVICE_POLL_MS = 50;
 const isAnyDown = isDown();
 
-export class ExternalProposerServer extends StoreServer<null, ExternalCall, never, BucketContext> {
+export class ExternalProposerServer extends StoreServer<null, ExternalCall, never, ProposerArgs> {
   protected override readonly asks: Shape = union({
     ready: {},
     view: {},
@@ -73,16 +65,13 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
   #clients!: ClientService;
   #unsubscribe: (() => void) | null = null;
 
-  protected override async begin(shared: BucketContext): Promise<InitResult<null>> {
+  protected override begin({ shared, store }: ProposerArgs): InitResult<null> {
     const { self } = this;
-    const { scheduler } = innerOf(self);
     if (shared.run.ephemeral === true)
       return Next.fail(
-        tuple2(Exit.shutdown, bucketError('ephemeral_unsupported', 'not-applied', { bucket: shared.bucket })),
+        tuple2(Exit.shutdown, externalStoreError('ephemeral_unsupported', 'not-applied', { bucket: shared.bucket })),
       );
-    // After the loss of the system thread, the application may restart its bucket before the service is back.
-    while (!externalStores.has(scheduler)) await sleepInProcess(self, SERVICE_POLL_MS);
-    const store = (this.#store = externalStores.get(scheduler) as ExternalStore);
+    this.#store = store;
     this.#shared = shared;
     this.#keys = new ExternalKeys(store, shared.bucket, shared.env, this.#onStored);
     this.#expiry = new Expiry(self, shared, store, this.#keys);
@@ -93,8 +82,11 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
       shared.env,
     );
     self.monitor(store.service);
-    store.onBucketUp(shared.bucket, self.signal);
-    onAbort(self.signal, () => this.#unsubscribe?.());
+    store.buckets.add(shared.bucket);
+    onAbort(self.signal, () => {
+      store.buckets.delete(shared.bucket);
+      this.#unsubscribe?.();
+    });
     return Next.ok(null);
   }
 

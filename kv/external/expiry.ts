@@ -1,15 +1,15 @@
 /**
- * Erases ended keys that no request touches. Reading a key erases it if its lifetime has ended (keys.ts), so all of this
+ * Erases ended keys that no request touches. Reading a key erases it if its lifetime has ended (keys.ts), so this file
  * only decides when to read: when a process of this node exits, when a watched key is due, and in a periodic sweep.
  */
-import { isPid, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
-import { onAbort } from '../../../runtime/internal.ts';
-import { KEEP, registerKey, type RegisterChange } from '../../backends/registers.ts';
-import { asStoreError, StoreError } from '../../errors.ts';
-import { KeyMap } from '../../key-map.ts';
-import type { Key } from '../../paxos/messages.ts';
-import { pause } from '../../server/waiting.ts';
-import type { Needs } from '../context.ts';
+import { isPid, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../runtime/index.ts';
+import { onAbort } from '../../runtime/internal.ts';
+import { KEEP, registerKey, type RegisterChange } from '../backends/registers.ts';
+import { asStoreError, StoreError } from '../errors.ts';
+import { KeyMap } from '../key-map.ts';
+import type { Key } from '../paxos/messages.ts';
+import { pause } from '../server/waiting.ts';
+import type { Needs } from '../bucket/context.ts';
 import type { ExternalKeys, KeysPage } from './keys.ts';
 import type { ExternalStore } from './store.ts';
 import type { StoredCell } from './stored-cell.ts';
@@ -47,7 +47,7 @@ export class Expiry {
     this.#env = shared.env;
     this.#store = store;
     this.#keys = keys;
-    const unsubscribe = store.onLeaseEnd((ended) => {
+    const unsubscribe = store.instances.onLeaseEnd((ended) => {
       for (const [key, { lease }] of this.#watched) if (lease === ended) void this.refresh(key);
     });
     onAbort(self.signal, () => {
@@ -57,7 +57,7 @@ export class Expiry {
     void this.#sweepForever();
   }
 
-  /** Monitors the process of this node that the key is bound to. `stored` must not come from a hint, which may be old. */
+  /** Monitors the process of this node that the key is bound to. A hint may be too old to serve as `stored`. */
   followOwner(key: Key, stored: StoredCell | null): void {
     const pid = stored?.cell.bind?.pid;
     if (!this.#self.signal.aborted) this.#setOwner(key, pid?.node === this.#self.node ? pid : null);

@@ -1,10 +1,10 @@
 /** How the keys of a bucket and their cells are stored in the registers of a backend. */
-import { prefixOf, type RegisterKey, type Versioned } from '../../backends/registers.ts';
-import { makeCell, newestChange, type Draft } from '../../paxos/change.ts';
-import { sameBallot } from '../../paxos/ballot.ts';
-import type { Ballot, Cell, Key } from '../../paxos/messages.ts';
-import { bodyOf, commonPart, type Selector } from '../../server/selector.ts';
-import { fieldsOf, readAll, readCell, writeCell } from '../../storage/fields.ts';
+import { prefixOf, type RegisterKey, type Versioned } from '../backends/registers.ts';
+import { makeCell, newestChange, type Draft } from '../paxos/change.ts';
+import { sameBallot } from '../paxos/ballot.ts';
+import type { Ballot, Cell, Key } from '../paxos/messages.ts';
+import { bodyOf, commonPart, type Selector } from '../server/selector.ts';
+import { fieldsOf, readAll, readCell, writeCell } from '../storage/fields.ts';
 
 export interface StoredCell {
   readonly cell: Cell;

@@ -5,12 +5,12 @@
  * reports the key as missing. Otherwise: one node finds the TTL over, a second node with a slower clock renews the key,
  * and the key is back without having been created.
  */
-import type { Env, Pid } from '../../../runtime/index.ts';
-import { KEEP, type RegisterKey, type Versioned } from '../../backends/registers.ts';
-import { readChange, TOMBSTONE, type Change, type Draft } from '../../paxos/change.ts';
-import type { Cell, Key } from '../../paxos/messages.ts';
-import { selectsOf, type Selector } from '../../server/selector.ts';
-import { bucketError } from './error-messages.ts';
+import type { Env, Pid } from '../../runtime/index.ts';
+import { KEEP, type RegisterKey, type Versioned } from '../backends/registers.ts';
+import { readChange, TOMBSTONE, type Change, type Draft } from '../paxos/change.ts';
+import type { Cell, Key } from '../paxos/messages.ts';
+import { selectsOf, type Selector } from '../server/selector.ts';
+import { externalStoreError } from './error-messages.ts';
 import type { ExternalStore } from './store.ts';
 import {
   bucketPrefix,
@@ -157,9 +157,10 @@ export class ExternalKeys {
   #needsLease({ bind }: Draft): boolean {
     if (bind === null) return false;
     const nodes = [bind.node, bind.pid?.node].filter((node) => node != null);
-    if (bind.key !== null) throw bucketError('lifetime_key_unsupported', 'not-applied', {});
+    if (bind.key !== null) throw externalStoreError('lifetime_key_unsupported', 'not-applied', {});
     for (const node of nodes)
-      if (node !== this.#store.service.node) throw bucketError('lifetime_on_other_node', 'not-applied', { node });
+      if (node !== this.#store.service.node)
+        throw externalStoreError('lifetime_on_other_node', 'not-applied', { node });
     return nodes.length > 0;
   }
 

@@ -1,0 +1,63 @@
+/** What a bucket does differently in Postgres and Redis mode. Its proposer is then the one in kv/external/. */
+import type { Pid, Self } from '../../runtime/index.ts';
+import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
+import { callServer } from '../../supervisors/server/call.ts';
+import { KeyMap } from '../key-map.ts';
+import { proposerName } from '../server/bucket-names.ts';
+import { sleepInProcess } from '../server/processes.ts';
+import type { Selector } from '../server/selector.ts';
+import type { BucketContext } from './context.ts';
+import type { Cells } from './disputes.ts';
+import { tryCall } from './readiness.ts';
+
+/** This name is registered for as long as such a node runs, also while its system thread restarts. */
+export const EXTERNAL_MODE = 'Quorate.External';
+
+export interface PageRequest {
+  readonly kind: 'page';
+  readonly selector: Selector | null;
+  readonly cursor: string;
+}
+
+/** The cells of a page without their values. */
+export interface Heads {
+  readonly cells: Cells;
+  readonly cursor: string | null;
+}
+
+const SERVICE_POLL_MS = 50;
+/** Longer than the backend takes to time out. */
+const PAGE_MS = 30_000;
+
+/** The cluster service puts an entry here while it runs. */
+export const proposerStarts: WeakMap<Scheduler, (shared: BucketContext, supervisor: Self) => Promise<Pid>> =
+  new WeakMap();
+
+export function isExternal(at: Scheduler): boolean {
+  return at.whereis(EXTERNAL_MODE) !== undefined;
+}
+
+/** After the loss of the system thread, the application may restart its bucket before the service is back. */
+export async function startExternalProposer(shared: BucketContext, supervisor: Self): Promise<Pid> {
+  for (; ; await sleepInProcess(supervisor, SERVICE_POLL_MS)) {
+    const start = proposerStarts.get(innerOf(supervisor).scheduler);
+    if (start !== undefined) return start(shared, supervisor);
+  }
+}
+
+/** As `streamCells`. */
+export async function* streamPages(
+  at: Scheduler,
+  bucket: string,
+  selector: Selector | null,
+): AsyncGenerator<Cells | null> {
+  const proposer = nameAtom(proposerName(bucket));
+  const listed = new KeyMap<true>();
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const call: PageRequest = { kind: 'page', selector, cursor };
+    const page = (await tryCall(at, (self) => callServer(self, proposer, call, PAGE_MS))) as Heads | null;
+    if (page === null) return yield null;
+    yield page.cells.filter(([key]) => !listed.has(key) && listed.set(key, true));
+    cursor = page.cursor;
+  }
+}
