@@ -149,8 +149,10 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
   async #apply(operation: Operation): Promise<Settled> {
     const { key, deadlineMs, kind } = operation;
     let hasRun = true;
-    const unlessCancelled: Change = (cell, b) =>
-      ((hasRun = !this.#cancelled.has(operation)) ? operation.change : readChange)(cell, b);
+    const unlessCancelled: Change = (cell, b) => {
+      hasRun = !this.#cancelled.has(operation);
+      return (hasRun ? operation.change : readChange)(cell, b);
+    };
     this.#followIfWatched();
     operation.attempts = 1;
     const { result, stored, isWritten } = await this.#keys.apply({
