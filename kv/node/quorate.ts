@@ -145,7 +145,7 @@ async function deploy(options: QuorateOptions): Promise<RunningQuorate> {
         : hasCode(error, 'name_taken');
       const mayRetry = deployment.ifTaken !== undefined || (deployment.hasRandomPort && attempt < PORT_ATTEMPTS);
       if (!isTaken || !mayRetry) throw error;
-      deployment = deployment.ifTaken ?? (await planDeployment(options, process.env));
+      deployment = await (deployment.ifTaken?.() ?? planDeployment(options, process.env));
     }
   }
 }

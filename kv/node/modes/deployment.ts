@@ -17,8 +17,8 @@ export interface Deployment {
   readonly warnings: readonly NodeLogEvent[];
   /** Another program may take such a port before the node listens on it. The start is then planned again. */
   readonly hasRandomPort?: boolean;
-  /** What to start instead if another node has this name or its port. */
-  readonly ifTaken?: Deployment;
+  /** Plans what to start instead if another node has this name or its port. */
+  readonly ifTaken?: () => Promise<Deployment>;
 }
 
 /** A name that no other node has had. It contains `port`, or else a port that is free at this moment. */

@@ -17,7 +17,7 @@ export async function planPeers(options: QuorateOptions): Promise<Deployment> {
   if (options.peers !== undefined && options.cookie === undefined) throw nodeError('missing_cookie', {});
   const plan = ([name = '', ...others]: readonly string[]): Deployment => ({
     ...planNode(name, options),
-    ...(others.length === 0 ? {} : { ifTaken: plan(others) }),
+    ...(others.length === 0 ? {} : { ifTaken: async () => plan(await freeFirst(others)) }),
   });
   return plan(await possibleNames(options));
 }
@@ -30,8 +30,12 @@ export async function possibleNames({ name, peers, listen = {} }: Naming): Promi
     listen,
     port: listen.port || portOfLookup(peers),
   });
+  return freeFirst(names);
+}
+
+/** A node that finds its port in use waits 5 s for the previous owner to exit, so a free port is tried first. */
+async function freeFirst(names: string[]): Promise<string[]> {
   if (names.length === 1) return names;
-  // A node that finds its port in use waits 5 s for the previous owner to exit, so a free port is tried first.
   for (const first of names) if (await seemsFree(first)) return [first, ...names.filter((other) => other !== first)];
   return names;
 }

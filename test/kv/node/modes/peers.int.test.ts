@@ -3,11 +3,12 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import dns from 'node:dns';
 import { readdirSync } from 'node:fs';
-import { connect } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { startQuorate, type Quorate } from '../../../../kv/index.ts';
+import { planPeers } from '../../../../kv/node/modes/peers.ts';
 import { Journal, PROGRAM } from '../../../deployments/journal.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { badarg } from '../../../kit/errors.ts';
@@ -49,6 +50,20 @@ test('three instances with the same settings share one machine, and the command 
   for (const instance of instances) instance.kill();
   await Promise.all(instances.map((instance) => instance.ended()));
   journal.assertCorrect(3);
+});
+
+test('a node that loses the race for an entry skips the other entries that are taken', async (t) => {
+  const [first, second, third] = [await freePort(), await freePort(), await freePort()];
+  const occupy = async (port: number): Promise<void> => {
+    const server = createServer().listen(port, '127.0.0.1');
+    t.after(() => server.close());
+    await once(server, 'listening');
+  };
+  const peers = [first, second, third].map((port) => `127.0.0.1:${port}`);
+  const plan = await planPeers({ peers, cookie: 'secret', dataDir: temporaryDirectory(t) });
+  await occupy(first);
+  await occupy(second);
+  assert.equal((await plan.ifTaken?.())?.node.name, `quorate-${third}@127.0.0.1`);
 });
 
 /** Answers SRV questions with one target per port, A questions with 127.0.0.1, and others with nothing (RFC 1035). */
