@@ -40,6 +40,7 @@ import { Subscribers } from '../membership/subscribers.ts';
 import { proposerName } from '../server/bucket-names.ts';
 import { randomId } from '../server/random-id.ts';
 import type { Shape } from '../server/shape.ts';
+import { tellStep } from '../server/start-steps.ts';
 import { StoreServer } from '../server/store-server.ts';
 import { externalError } from './error-messages.ts';
 import { ExternalProposerServer } from './proposer-server.ts';
@@ -92,6 +93,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     this.#args = args;
     this.#subscribers = new Subscribers(self);
     this.#logLimit = new LogLimit(() => at.env.now());
+    tellStep(at, args.external.backend.kind);
     try {
       const backend = (this.#backend = await this.#open());
       if (self.signal.aborted) backend.close();
