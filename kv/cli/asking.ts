@@ -46,8 +46,9 @@ export interface Asking {
   stop(): Promise<void>;
 }
 
-/** Rejects with `state` without a cookie, `wrongCookie`, `unreachable`. */
+/** Rejects with `usage` in Postgres or Redis mode, `state` without a cookie, `wrongCookie`, `unreachable`. */
 export async function startAsking(asked: AskedNode): Promise<Asking> {
+  refuseExternalModes(asked);
   const dataDir = await directoryToAsk(asked);
   // This is lazy, because a user without a home directory can still pass the name and the cookie.
   const localDirectory = (): string => dataDirectory(dataDir);
@@ -96,6 +97,18 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     await stop();
     throw error;
   }
+}
+
+/** The command would otherwise look for a local cluster, whose locks do not exclude those of the application. */
+function refuseExternalModes({ name, peers, dataDir }: AskedNode): void {
+  if ((name ?? peers ?? dataDir) !== undefined) return;
+  const variable = ['QUORATE_POSTGRES', 'QUORATE_REDIS'].find((key) => readVariable(key, process.env) !== null);
+  if (variable === undefined) return;
+  const remedy = 'For the dashboard, call quorate.observe() in the application.';
+  throw new CommandError(
+    'usage',
+    `${variable} is set, but this command does not support Postgres or Redis mode. ${remedy}`,
+  );
 }
 
 /** A named directory never falls back to the default one, whose nodes may belong to another cluster. */

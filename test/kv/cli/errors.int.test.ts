@@ -199,6 +199,15 @@ test('variables that the command does not go by are named, and wrong ones are no
   assertFailure(await inShell(machine, missing), 'usage', /cert/);
 });
 
+test('a command does not look for a local cluster if the environment selects Postgres or Redis', async (context) => {
+  const machine = await Machine.create(context);
+  const lock = 'QUORATE_POSTGRES=postgres://db/app QUORATE lock job -- true';
+  assertFailure(await inShell(machine, lock), 'usage', /QUORATE_POSTGRES/);
+  assertFailure(await inShell(machine, 'QUORATE_REDIS=redis://a QUORATE status'), 'usage', /QUORATE_REDIS/);
+  const named = 'QUORATE_REDIS=redis://a QUORATE status --name n1@127.0.0.1 --cookie c';
+  assertFailure(await inShell(machine, named), 'unreachable', /n1@127/);
+});
+
 test('a cookie may come through a pipe whose writer is slow', async (context) => {
   const machine = await Machine.create(context);
   const pipe = join(machine.folder, 'pipe');
