@@ -172,6 +172,8 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
     case 'wire':
       return [null, 0];
     case 'store': {
+      // Only voters count keys, and Postgres and Redis mode have none.
+      if (cluster.status?.backend != null) return [null, 0];
       const buckets = new Map<string, number>();
       for (const { bucket, keys } of figures.flatMap(({ buckets: own }) => own))
         if (bucket !== 'Paxtor') buckets.set(bucket, Math.max(keys, buckets.get(bucket) ?? 0));

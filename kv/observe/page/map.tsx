@@ -156,7 +156,7 @@ function Dot({
     <a href={linkTo('wire', { node: node.node })} aria-label={`${node.node}: ${role}`} class={`dot ${health}`}>
       <circle cx={at.x} cy={at.y} r={radius} />
       <text class="name" x={at.x} y={isInside ? at.y + 5 : at.y + radius + 16} text-anchor="middle">
-        {name.length > 14 ? `${name.slice(0, 13)}…` : name}
+        {name.length > 14 ? `${name.slice(0, 5)}…${name.slice(-8)}` : name}
       </text>
       {radius > 20 && (
         <text x={at.x} y={at.y + radius + (isInside ? 17 : 31)} text-anchor="middle">

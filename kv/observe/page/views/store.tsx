@@ -32,8 +32,8 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
   const rows = (status?.buckets ?? []).filter(({ bucket }) => bucket !== LOCK_BUCKET);
   const figures = (bucket: string): readonly { readonly keys: number; readonly tombstones: number }[] =>
     cluster.nodes.flatMap(({ figures: own }) => own?.buckets.filter((one) => one.bucket === bucket) ?? []);
-  const most = (bucket: string, of: 'keys' | 'tombstones'): number =>
-    Math.max(0, ...figures(bucket).map((one) => one[of]));
+  const most = (bucket: string, of: 'keys' | 'tombstones'): string =>
+    status?.backend == null ? count(Math.max(0, ...figures(bucket).map((one) => one[of]))) : '–';
   return (
     <Card title="Buckets" note={`${rows.length}`}>
       {rows.length === 0 && <Empty>No bucket is running.</Empty>}
@@ -46,8 +46,8 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
             { title: 'Name', look: 'name', cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a> },
             { title: 'Runs on', cell: ({ nodes }) => <Nodes nodes={nodes} /> },
             { title: 'Quorum', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
-            { title: 'Keys', look: 'right', cell: ({ bucket }) => count(most(bucket, 'keys')) },
-            { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => count(most(bucket, 'tombstones')) },
+            { title: 'Keys', look: 'right', cell: ({ bucket }) => most(bucket, 'keys') },
+            { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => most(bucket, 'tombstones') },
           ]}
         />
       )}
