@@ -51,9 +51,9 @@ export function decodeKey(key: string): unknown {
   return decodeCanonicalKey(key, { keepFloats: true });
 }
 
-/** The value as it is stored, small enough. */
-export function encodeValue(value: unknown): Checked<string> {
-  return checked('value', () => storable('value', value, termToText(value, 'value', ENCODED_BYTES_MAX), decodeValue));
+/** The value as it is stored, within the size limit. `root` names the value in the path of an error. */
+export function encodeValue(value: unknown, root = 'value'): Checked<string> {
+  return checked(root, () => storable(root, value, termToText(value, root, ENCODED_BYTES_MAX), decodeValue));
 }
 
 /** The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. */

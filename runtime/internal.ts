@@ -114,6 +114,7 @@ export { revived, truncateReason } from './process/reason-limit.ts';
 export type { MailMark } from './process/receiver.ts';
 export { runProcess } from './process/run.ts';
 export type { Scheduler } from './process/scheduler.ts';
+export type { Timer } from './process/timers.ts';
 export { follower, keepFollowed, sendFollowed, setFollower, type Follower, type Step } from './process/tracing.ts';
 
 // The node and its options

@@ -1,4 +1,4 @@
-/** The level and text of every log line of locks, leaders, singletons and cron, by code. */
+/** The level and text of every log line of locks, leaders, singletons, actors and cron, by code. */
 import {
   error,
   info,
@@ -23,6 +23,8 @@ export interface CoordinationLogFields {
   singleton_stuck: { key: string; process: string; since: string; message: string | null };
   singleton_killed: { key: string };
   singleton_cast_lost: { key: string; detail: string };
+  actor_stuck: { call: string; limitMs: number };
+  actor_timer_failed: { call: string; timer: string; retryMs: number; detail: string };
   cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
   cron_run_died: { schedule: string; tick: string; runner: string };
   /** `last` is null if the ticks that were missed precede those that still run. */
@@ -61,6 +63,13 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   singleton_killed: error((f) => `The singleton ${f.key} did not stop within its shutdown time and was killed.`),
   singleton_cast_lost: error((f) => `Casts to the singleton ${f.key} were dropped: ${f.detail}`),
+  actor_stuck: error(
+    (f) =>
+      `${f.call} did not finish within ${f.limitMs} ms, so it was rolled back and the actor was restarted. Add a timeout to what it awaits.`,
+  ),
+  actor_timer_failed: warn(
+    (f) => `${f.call} failed for timer ${f.timer} and is retried in ${f.retryMs} ms: ${f.detail}`,
+  ),
   cron_job_stuck: warn(
     (f) =>
       `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Unless that node was lost, set the option timeoutMs and do not block the event loop.`,

@@ -3,6 +3,7 @@ import type { Pid, Self } from '../../runtime/index.ts';
 import { innerOf, invalidArgument, onAbort, runProcess, type Scheduler } from '../../runtime/internal.ts';
 import { Supervisor, type ChildSpec } from '../../supervisors/index.ts';
 import { PaxosRegisters } from '../backends/paxos.ts';
+import { hostDefinedActors } from '../coordination/actors/actors.ts';
 import { installGlobalNames } from '../coordination/global-names.ts';
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
 import { callService } from '../coordination/service/client.ts';
@@ -51,6 +52,7 @@ export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings
 
 /** Starts what must run on the application's thread, unless it is running. It ends with the node. */
 export async function startNames(at: Scheduler): Promise<void> {
+  hostDefinedActors(at);
   if (at.whereis(NAMES_SERVER) !== undefined) return;
   await runProcess(at, async (self) => {
     const start = (supervisor: Self): Promise<Pid> => {

@@ -13,7 +13,7 @@ import type { LeaseStatus } from '../leases/lease-watcher.ts';
 import type { LeaseId } from '../leases/lease.ts';
 
 /** Each kind has its own keys. A leader, a singleton and a `{ global }` name are exclusive locks too. */
-export type LockKind = 'lock' | 'leader' | 'singleton' | 'global' | 'cron' | 'once';
+export type LockKind = 'lock' | 'leader' | 'singleton' | 'global' | 'cron' | 'once' | 'actors';
 
 /** `ifAvailable` is granted at once or not queued at all. `steal` is granted at once and removes the holders. */
 export type AcquireMode = 'wait' | 'ifAvailable' | 'steal';

@@ -75,12 +75,12 @@ interface Client {
 /** The phases after `running` are those of a graceful shutdown. */
 type Phase = 'running' | 'draining' | 'finishing' | 'closed';
 
-/** How long a graceful shutdown waits for functions that hold locks, and for singletons. */
+/** How long a graceful shutdown waits for functions that hold locks, and for singletons and actors. */
 const DRAIN_MS = 5000;
 const DRAIN_SINGLETONS_MS = 20_000;
 const DRAIN_POLL_MS = 5;
 /** A node that shuts down leaves these to other nodes at once. */
-const ROLES: readonly LockKind[] = ['leader', 'singleton', 'cron'];
+const ROLES: readonly LockKind[] = ['leader', 'singleton', 'cron', 'actors'];
 /** Entries of expired leases block no request, so their removal can wait until the failover is over. */
 const SWEEP_AFTER_MS = 60_000;
 
@@ -330,11 +330,13 @@ export class LockServer
   /**
    * A graceful shutdown has two rounds. In the first, ordinary locks are still granted, because the work that is
    * finishing may need them. The second lets the work finish that began during the first, and grants only its locks.
+   * Durable actors stop in the second round, because the work of the first may call them.
    */
   async #drain(): Promise<void> {
     const notified = new Set<TrackedRequest>();
     for (const phase of ['draining', 'finishing'] as const) {
-      const held = this.#enterPhase(phase).filter((request) => !notified.has(request));
+      const isDue = ({ spec }: TrackedRequest): boolean => phase === 'finishing' || spec.lockKind !== 'actors';
+      const held = this.#enterPhase(phase).filter((request) => !notified.has(request) && isDue(request));
       for (const request of held) request.notify({ kind: 'stopping' });
       for (const request of held) notified.add(request);
       await this.#untilReleased(held, drainMsOf);
@@ -368,9 +370,9 @@ export class LockServer
   }
 }
 
-/** Processes other than singletons hold their locks until they exit, so a shutdown does not wait for them. */
+/** Other processes hold their locks until they exit, so a shutdown waits only for singletons and hosts of actors. */
 function drainMsOf({ owner, lockKind }: LockRequest): number {
-  if (lockKind === 'singleton') return DRAIN_SINGLETONS_MS;
+  if (lockKind === 'singleton' || lockKind === 'actors') return DRAIN_SINGLETONS_MS;
   return owner === null ? DRAIN_MS : 0;
 }
 

@@ -1,0 +1,168 @@
+/**
+ * The process that runs one thread's share of the actors of one type, and supervises their activations. It holds the
+ * type's shared lock. No activation outlives that hold, so other hosts may claim its actors as soon as it has left.
+ */
+import { Exit, isExit, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, onAbort, type Resident, type Scheduler } from '../../../runtime/internal.ts';
+import { asStoreError } from '../../errors.ts';
+import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { acquire } from '../locks/acquire.ts';
+import type { LockHold } from '../locks/hold.ts';
+import { lockLostReason } from '../locks/process-lock.ts';
+import { ignoreStoreError } from '../retry.ts';
+import { SHARED } from '../service/queue.ts';
+import { Activation, type ActivationHost } from './activation.ts';
+import type { Caller } from './caller.ts';
+import type { Members } from './members.ts';
+import { isActorCall, WAKE, type ActorAnswer, type ActorCall, type ActorReply } from './messages.ts';
+import type { Definition } from './options.ts';
+import { Wakeups } from './wakeups.ts';
+
+/** An actor type on one thread. A later call of `actors` replaces the definition for new activations. */
+export interface LocalType {
+  definition: Definition;
+  readonly caller: Caller;
+}
+
+const RESTART_MS = 200;
+/** After the members have changed, a host hands over at most this many actors per interval. */
+const REBALANCE_MAX = 200;
+const REBALANCE_MS = 1000;
+
+/** The function of a process that starts a new host whenever the previous one has exited. */
+export async function superviseHost(self: Self, local: LocalType): Promise<void> {
+  markInternal(self);
+  innerOf(self).duty = 'servant';
+  self.trapExit(true);
+  for (;;) {
+    await self.receive(isExit(self.spawnLink((own) => new Host(own, local).run())));
+    await sleepInProcess(self, RESTART_MS);
+  }
+}
+
+class Host implements ActivationHost {
+  readonly at: Scheduler;
+  readonly type: string;
+  readonly pid: Pid;
+  readonly process: Resident;
+  readonly members: Members;
+  readonly wakeups: Wakeups;
+  hold!: LockHold;
+  readonly #local: LocalType;
+  readonly #activations = new Map<string, Activation>();
+  /** Aborts when the host starts to shut down, or exits. */
+  readonly #serving = new AbortController();
+  #isRebalancing = false;
+
+  constructor(self: Self, local: LocalType) {
+    const { definition, caller } = local;
+    const { type, wakeupsPerSecond } = definition;
+    const at = (this.at = innerOf(self).scheduler);
+    this.type = type;
+    this.pid = self.pid;
+    this.process = at.find(self.pid) as Resident;
+    this.members = caller.members;
+    this.#local = local;
+    this.wakeups = new Wakeups({
+      at,
+      type,
+      signal: this.#serving.signal,
+      wakeupsPerSecond,
+      isResponsibleFor: (key) => self.pid.equals(this.members.responsibleFor(key)),
+      wake: (key) => local.caller.call({ key, method: WAKE, args: '' }, definition.timeoutMs),
+    });
+  }
+
+  get definition(): Definition {
+    return this.#local.definition;
+  }
+
+  async run(): Promise<void> {
+    const self = this.process;
+    markInternal(self);
+    self.duty = 'servant';
+    self.trapExit(true);
+    // Listeners run in order, so the activations end before the lock is released.
+    onAbort(self.signal, () => this.#onExit());
+    const hold = await this.#join().catch((error: unknown) => (asStoreError(error), null));
+    if (hold === null || !self.alive) return;
+    this.hold = hold;
+    this.members.listeners.add(this.#onMembersChanged);
+    this.members.read().catch(ignoreStoreError);
+    void this.wakeups.keepListing();
+    while (!this.#isStopping || this.#activations.size > 0) {
+      const message = await self.receive();
+      if (isActorCall(message)) this.#onCall(message);
+    }
+  }
+
+  reply({ from, number, attempt }: ActorCall, answer: ActorAnswer): void {
+    this.at.send(this.pid, from, [number, attempt, answer] satisfies ActorReply);
+  }
+
+  retry(call: ActorCall, mayHaveRun: boolean): void {
+    this.reply(call, { kind: 'retry', mayHaveRun, isStopping: this.#isStopping });
+  }
+
+  onEnded(key: string): void {
+    this.#activations.delete(key);
+  }
+
+  get #isStopping(): boolean {
+    return this.#serving.signal.aborted;
+  }
+
+  #join(): Promise<LockHold | null> {
+    return acquire(this.at, {
+      operation: 'actors',
+      kind: 'actors',
+      name: this.type,
+      owner: this.process,
+      permits: SHARED,
+      onLost: () => innerOf(this.process).end(lockLostReason(this.type)),
+      onStopping: () => {
+        this.#serving.abort();
+        for (const activation of this.#activations.values()) activation.retire();
+        this.at.send(this.pid, this.pid, null);
+      },
+    });
+  }
+
+  #onCall(call: ActorCall): void {
+    const known = this.#activations.get(call.key);
+    if (known !== undefined) return known.enqueue(call);
+    // A call that is finishing on this node may need another actor, and there may be no other host.
+    const isNeededToStop = call.path !== undefined && call.from.node === this.pid.node;
+    if (call.onlyIfActive || (this.#isStopping && !isNeededToStop)) return this.retry(call, false);
+    const activation = new Activation(this, call.key);
+    this.#activations.set(call.key, activation);
+    activation.enqueue(call);
+    if (this.#isStopping) activation.retire();
+  }
+
+  readonly #onMembersChanged = (): void => {
+    this.wakeups.listSoon();
+    this.#rebalanceLater();
+  };
+
+  /** The delay lets callers learn of a new member before its actors are released. */
+  #rebalanceLater(): void {
+    if (this.#isRebalancing) return;
+    this.#isRebalancing = true;
+    this.at.timers.add(REBALANCE_MS, () => {
+      this.#isRebalancing = false;
+      let moved = 0;
+      for (const [key, activation] of this.#activations) {
+        if (this.pid.equals(this.members.place(key) ?? this.pid)) continue;
+        activation.retire();
+        if (++moved === REBALANCE_MAX) return this.#rebalanceLater();
+      }
+    });
+  }
+
+  #onExit(): void {
+    this.#serving.abort();
+    this.members.listeners.delete(this.#onMembersChanged);
+    for (const activation of this.#activations.values()) activation.end(Exit.shutdown);
+  }
+}

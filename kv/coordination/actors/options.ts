@@ -1,0 +1,106 @@
+/** The options of `actors` and of its stubs. An invalid option is an `invalid_value` that names it. */
+import { findUnknownOption, refuseOption } from '../../errors.ts';
+import { isName } from '../../key.ts';
+import { isFlag, isText, type Shape } from '../../server/shape.ts';
+import { coordinationError } from '../error-messages.ts';
+import { Actor, methodsOf, type ActorClass } from './actor.ts';
+
+export interface ActorsOptions {
+  /** An actor without calls sleeps after this time, which frees its memory. Default: 60,000. */
+  readonly idleMs?: number;
+  /** The deadline of calls, up to 300,000. Default: 30,000, which is longer than a failover. */
+  readonly timeoutMs?: number;
+  /** The most calls that may wait for one actor. Further calls reject with `overloaded`. Default: 1,000. */
+  readonly queueMax?: number;
+  /** The most actors that one instance wakes for their timers per second. Default: 1,000. */
+  readonly wakeupsPerSecond?: number;
+  /** With false, this instance only calls the actors and runs none of them. Default: true. */
+  readonly host?: boolean;
+}
+
+export interface ActorCallOptions {
+  /** The deadline of each call. Default: the option of `actors`. */
+  readonly timeoutMs?: number;
+  /** Ends the wait for a reply. The method may still run. */
+  readonly signal?: AbortSignal;
+  /**
+   * A method runs once per key, and later calls get the stored result. A call that throws does not use up the key. An
+   * actor remembers its last 256 keys for 24 hours.
+   */
+  readonly idempotencyKey?: string;
+  /**
+   * When `idempotencyKey` was first used, in milliseconds since 1970. With it, a retry whose key may have been
+   * forgotten rejects with `too_old`. Without it, such a retry runs again.
+   */
+  readonly firstSentAt?: number;
+}
+
+/** An actor type as one call of `actors` has defined it. */
+export interface Definition extends Required<ActorsOptions> {
+  readonly type: string;
+  readonly Class: ActorClass;
+  readonly methods: ReadonlySet<string>;
+}
+
+/** No caller waits longer, so the results of calls can be forgotten and a method that takes longer is stuck. */
+export const CALL_MS_MAX = 300_000;
+
+type Rules = Readonly<Record<string, readonly [isValid: Shape, expected: string]>>;
+
+const isPositive: Shape = (value) => typeof value === 'number' && value > 0;
+const TIMEOUT = [
+  (value: unknown): boolean => isPositive(value) && (value as number) <= CALL_MS_MAX,
+  `a positive number of milliseconds up to ${CALL_MS_MAX}`,
+] as const;
+const SIGNAL = [(value: unknown): boolean => value instanceof AbortSignal, 'an AbortSignal'] as const;
+
+const TYPE_RULES: Rules = {
+  idleMs: [isPositive, 'a positive number of milliseconds'],
+  timeoutMs: TIMEOUT,
+  queueMax: [isPositive, 'a positive number'],
+  wakeupsPerSecond: [isPositive, 'a positive number'],
+  host: [isFlag, 'true or false'],
+};
+const CALL_RULES: Rules = {
+  timeoutMs: TIMEOUT,
+  signal: SIGNAL,
+  idempotencyKey: [(value) => isText(value) && value !== '', 'a string that is not empty'],
+  firstSentAt: [Number.isFinite, 'a time in milliseconds since 1970'],
+};
+
+/** @throws `invalid_value` */
+export function define(type: string, Class: ActorClass, options: ActorsOptions): Definition {
+  assertArgument('actors', 'type', isName(type), 'a string of 1 to 255 characters');
+  const isActor = typeof Class === 'function' && Class.prototype instanceof Actor;
+  assertArgument('actors', 'Class', isActor, 'a class that extends Actor');
+  assertRules('actors', options, TYPE_RULES);
+  const { idleMs = 60_000, timeoutMs = 30_000, queueMax = 1000, wakeupsPerSecond = 1000, host = true } = options;
+  return { type, Class, methods: methodsOf(Class), idleMs, timeoutMs, queueMax, wakeupsPerSecond, host };
+}
+
+/** @throws `invalid_value` */
+export function assertCallOptions(operation: string, options: ActorCallOptions): void {
+  assertRules(operation, options, CALL_RULES);
+  if (options.firstSentAt !== undefined && options.idempotencyKey === undefined)
+    throw refuseOption(operation, 'firstSentAt', 'firstSentAt needs an idempotencyKey');
+}
+
+/** @throws `invalid_value` */
+export function assertSignalOption(operation: string, options: Pick<ActorCallOptions, 'signal'>): void {
+  assertRules(operation, options, { signal: SIGNAL });
+}
+
+/** @throws `invalid_value` */
+export function assertArgument(operation: string, path: string, isValid: boolean, expected: string): void {
+  if (!isValid) throw coordinationError('invalid_argument', 'not-applied', { operation, path, expected });
+}
+
+function assertRules(operation: string, options: object, rules: Rules): void {
+  if (typeof options !== 'object' || options === null) throw refuseOption(operation, '', 'options must be an object');
+  const unknown = findUnknownOption(options, Object.keys(rules));
+  if (unknown !== null) throw refuseOption(operation, unknown.name, unknown.text);
+  for (const [name, value] of Object.entries(options)) {
+    const [isValid, expected] = rules[name] as Rules[string];
+    if (value !== undefined && !isValid(value)) throw refuseOption(operation, name, `${name} must be ${expected}`);
+  }
+}
