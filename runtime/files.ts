@@ -58,7 +58,8 @@ export function openFolder(place: string, now: () => number): Folder {
     async create(name, isLog = false) {
       if (!isMade) await makeFolder(place);
       isMade = true;
-      return writing(await io.open(join(place, name), 'w', 0o600), isLog, now);
+      const path = join(place, name);
+      return writing(path, await io.open(path, 'w', 0o600), isLog, now);
     },
     async open(name) {
       // This waits for a write that a killed thread may still have in progress on the I/O thread.
@@ -77,27 +78,38 @@ export function openFolder(place: string, now: () => number): Folder {
  */
 const AHEAD_BYTES = 256 * 1024;
 const SMALL_BYTES = 32 * 1024;
-/** A removed file still accepts writes, so its link count is checked at this interval. */
-const LINK_CHECK_MS = 100;
+/** A file that has been removed or moved away still accepts writes, so its path is checked at this interval. */
+const PATH_CHECK_MS = 100;
 /** A large file is synced in steps of this size. One sync at its end would delay the log for too long. */
 const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024;
 
-function writing(file: IoFile, isLog: boolean, now: () => number): WritableFile {
+/**
+ * False if the file with this inode number has been removed, moved away or replaced by a copy. The caller must keep the
+ * file open, because the number could otherwise be reused.
+ */
+export function isFileAt(path: string, inode: number): Promise<boolean> {
+  return io.stat(path).then(
+    ({ ino }) => ino === inode,
+    (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
+  );
+}
+
+function writing(path: string, file: IoFile, isLog: boolean, now: () => number): WritableFile {
   let end = 0;
   let size = 0;
   let syncedEnd = 0;
   let checkAtMs = 0;
-  const assertLinked = async (): Promise<void> => {
+  const assertInPlace = async (): Promise<void> => {
     if (now() < checkAtMs) return;
-    if ((await file.stat()).nlink === 0)
-      throw Object.assign(new Error('ENOENT: the file has been removed'), { code: 'ENOENT' });
-    checkAtMs = now() + LINK_CHECK_MS;
+    if (!(await isFileAt(path, (await file.stat()).ino)))
+      throw Object.assign(new Error('ENOENT: the file has been removed or replaced'), { code: 'ENOENT' });
+    checkAtMs = now() + PATH_CHECK_MS;
   };
   return {
     async write(bytes) {
       // A log is synced with each write, so that an append takes one round trip to the I/O thread.
       const sync = isLog || end + bytes.length - syncedEnd >= UNSYNCED_BYTES_MAX;
-      await Promise.all([file.write(bytes, end, { sync }), assertLinked()]);
+      await Promise.all([file.write(bytes, end, { sync }), assertInPlace()]);
       end += bytes.length;
       if (sync) syncedEnd = end;
       if (!isLog || end <= size || end < SMALL_BYTES || bytes.length > SMALL_BYTES) return;

@@ -25,8 +25,8 @@ export {
   type PlainError,
 } from './errors.ts';
 export { Fifo, Line } from './fifo.ts';
-export { isOverQuota, makeFolder, openFolder, syncFolder } from './files.ts';
-export { io } from './io/io.ts';
+export { isFileAt, isOverQuota, makeFolder, openFolder, syncFolder } from './files.ts';
+export { io, type IoFile } from './io/io.ts';
 export { importHttp } from './imports.ts';
 export { invalidArgument, invalidType } from './invalid-argument.ts';
 export { knownEvent, tellListeners } from './listeners.ts';

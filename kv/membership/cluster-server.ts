@@ -199,6 +199,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   async #tick(): Promise<void> {
     this.#timer = null;
+    const { settings, trouble } = this.#state;
+    // A voter that only answers reads would never notice that another process has become the voter of its path.
+    if (settings.isLocal && trouble === null) this.#replica.assertLocked().catch(this.#onDiskError);
     await this.#reserveNames();
     await this.#step({ kind: 'tick' });
   }

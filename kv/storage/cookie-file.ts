@@ -10,7 +10,7 @@ import { realEnv } from '../../runtime/internal.ts';
 import { randomId } from '../server/random-id.ts';
 import { storageError, unusable } from './error-messages.ts';
 
-const COOKIE_FILE = 'cookie';
+export const COOKIE_FILE = 'cookie';
 const COOKIE_BYTES = 24;
 
 export function randomCookie(): string {

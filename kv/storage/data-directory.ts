@@ -9,7 +9,7 @@
 import { join } from 'node:path';
 import type { Env, Folder } from '../../runtime/index.ts';
 import { io, makeFolder, openFolder, realEnv, syncFolder } from '../../runtime/internal.ts';
-import { DirectoryInUse, isLockThere, lockDirectory, type DirectoryLock } from './directory-lock.ts';
+import { DirectoryInUse, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 import { storageError, unusable } from './error-messages.ts';
 import { generationOf, TableFiles } from './files.ts';
 import type { HardState } from './hard-state.ts';
@@ -62,9 +62,13 @@ export class DataDirectory {
   /** Calls must not overlap. After a failure, the directory has either the old or the new state. */
   async save(hard: HardState): Promise<void> {
     // A file that is written to an empty mount point is hidden when the volume returns, and the node would vote twice.
-    if (this.#lock !== null && !(await isLockThere(this.path, this.#lock.name)))
-      throw storageError('directory_gone', { path: this.path });
+    await this.assertLocked();
     await writeJson(this.#folder, HARD_STATE, hard);
+  }
+
+  /** Rejects with `state_unusable` if the path no longer leads to the directory that was locked. */
+  async assertLocked(): Promise<void> {
+    if (this.#lock !== null && !(await this.#lock.isHeld())) throw storageError('directory_gone', { path: this.path });
   }
 
   async close(): Promise<void> {

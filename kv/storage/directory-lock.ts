@@ -14,7 +14,7 @@ import { mkdtemp, open, realpath, rm, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
-import { io, onAbort, realEnv, sleep } from '../../runtime/internal.ts';
+import { io, isFileAt, onAbort, realEnv, sleep } from '../../runtime/internal.ts';
 import { randomId } from '../server/random-id.ts';
 
 const PREFIX = 'lock-';
@@ -32,6 +32,8 @@ const ADDRESS_MAX = 100;
 export interface DirectoryLock {
   /** The file name of the socket. */
   readonly name: string;
+  /** False if the directory has been removed, replaced or unmounted. Another process can then lock its path. */
+  isHeld(): Promise<boolean>;
   release(): Promise<void>;
 }
 
@@ -123,33 +125,28 @@ function createLockServer(holder: string | undefined): { server: Server; close: 
 async function publishSocket(directory: string, holder: string | undefined): Promise<DirectoryLock> {
   const id = `${process.pid}-${randomId(realEnv, 8)}`;
   const name = `${PREFIX}${id}`;
+  const path = join(directory, name);
   const { server, close } = createLockServer(holder);
   // Binding is synchronous. On a disk that hangs, this write blocks the I/O thread first, so the caller can time out.
   await remove(join(directory, `new-${id}`));
   await atAddress(directory, isWindows() ? name : `new-${id}`, (address) => listen(server, address));
   try {
-    if (isWindows()) await (await io.open(join(directory, name), 'wx')).close();
-    else await io.rename(join(directory, `new-${id}`), join(directory, name));
+    if (isWindows()) await (await io.open(path, 'wx')).close();
+    else await io.rename(join(directory, `new-${id}`), path);
+    const { ino } = await io.stat(path);
+    return {
+      name,
+      isHeld: () => isFileAt(path, ino),
+      async release() {
+        // The removal runs on the I/O thread, so a write that is in progress there ends before the lock is free.
+        await remove(path);
+        await close();
+      },
+    };
   } catch (error) {
     server.close();
     throw error;
   }
-  return {
-    name,
-    async release() {
-      // The removal runs on the I/O thread, so a write that is in progress there ends before the lock is free.
-      await remove(join(directory, name));
-      await close();
-    },
-  };
-}
-
-/** False if the directory has been removed or replaced, for example because its volume was unmounted. */
-export function isLockThere(directory: string, name: string): Promise<boolean> {
-  return io.access(join(directory, name)).then(
-    () => true,
-    (error: unknown) => !hasCode(error, 'ENOENT') && !hasCode(error, 'ENOTDIR'),
-  );
 }
 
 /** A socket that cannot be removed, as on a read-only disk, is harmless once it is closed. */
@@ -176,7 +173,7 @@ async function findOther(directory: string, own: string | null): Promise<string 
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) throw error;
       // If the socket still exists, it is /proc that is missing.
-      if (await isLockThere(directory, name))
+      if ((await io.readdir(directory)).includes(name))
         throw new Error(`the path of ${name} is too long for a socket, and /proc is not mounted`, { cause: error });
     }
     await remove(join(directory, name));

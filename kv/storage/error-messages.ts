@@ -10,7 +10,7 @@ export const STORAGE_ERRORS = {
   directory_unusable: ['state_unusable', 'Cannot use <path> (<why>). <remedy>'],
   directory_gone: [
     'state_unusable',
-    '<path> has been removed or unmounted while the node was running. Mount it again.',
+    '<path> has been removed, replaced or unmounted while the node was running. Put it back, or restart the process.',
   ],
   no_home_directory: [
     'state_unusable',

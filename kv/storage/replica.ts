@@ -124,6 +124,11 @@ export class Replica {
     return opening.catch((error: unknown) => attempt === this.#attempt && Promise.reject(this.#explain(error)));
   }
 
+  /** Rejects with `state_unusable` if the directory has been removed or replaced. */
+  async assertLocked(): Promise<void> {
+    await this.#directory?.assertLocked();
+  }
+
   /** The member stops voting at once. */
   closeTables(): void {
     this.#attempt += 1;

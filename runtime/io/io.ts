@@ -16,7 +16,7 @@ export const io = {
   readText: (path: string): Promise<string> => call('readFile', path, 'utf8'),
   rename: (from: string, to: string): Promise<void> => call('rename', from, to),
   rmdir: (path: string): Promise<void> => call('rmdir', path),
-  stat: (path: string): Promise<Pick<Stats, 'mode'>> => call('stat', path),
+  stat: (path: string): Promise<Pick<Stats, 'mode' | 'ino'>> => call('stat', path),
   utimes: (path: string, accessed: Date, modified: Date): Promise<void> => call('utimes', path, accessed, modified),
 
   /** Deletes a file if it exists. */
@@ -59,7 +59,7 @@ export class IoFile {
     return this.#call('fsync');
   }
 
-  stat(): Promise<Pick<Stats, 'nlink'>> {
+  stat(): Promise<Pick<Stats, 'ino'>> {
     return this.#call('fstat');
   }
 

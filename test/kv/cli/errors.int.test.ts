@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { EXIT_CODES } from '../../../kv/cli/exit-codes.ts';
 import type { ExitName } from '../../../kv/cli/exit-codes.ts';
 import { nodeDirectory } from '../../../kv/cli/local-state.ts';
-import { isLockThere, lockDirectory } from '../../../kv/storage/directory-lock.ts';
+import { lockDirectory } from '../../../kv/storage/directory-lock.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
 import { askRegister } from '../../../runtime/dist/epmd-client.ts';
@@ -246,7 +246,7 @@ test(
     writeFileSync(join(folder, 'hard-state'), '');
     const blind = `unshare --mount sh -c 'mount -t tmpfs none /proc && exec "$@"' sh QUORATE`;
     assertFailure(await inShell(machine, `${blind} reset --data-dir ${folder}`), 'state', /\/proc/);
-    assert.ok(await isLockThere(folder, lock.name));
+    assert.ok(await lock.isHeld());
   },
 );
 

@@ -12,7 +12,7 @@ import {
 } from '../../../kv/storage/data-directory.ts';
 import { defaultDataDir } from '../../../kv/storage/default-directory.ts';
 import { createHardState, type HardState } from '../../../kv/storage/hard-state.ts';
-import { realEnv } from '../../../runtime/internal.ts';
+import { openFolder, realEnv } from '../../../runtime/internal.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { mountDrive, skipWithoutDrives } from '../../kit/machine.ts';
 import { unlessSoak } from '../../kit/soak.ts';
@@ -61,6 +61,15 @@ test('nothing is saved to the empty mount point of a directory that has been unm
   await rename(`${path}-volume`, path);
   await directory.save(HARD);
   await directory.close();
+});
+
+test('an open log fails once its path leads to a copy', async (t) => {
+  const path = temporaryDirectory(t);
+  const log = await openFolder(path, () => 0).create('log', true);
+  t.after(() => log.close());
+  await rename(join(path, 'log'), join(path, 'moved'));
+  await writeFile(join(path, 'log'), '');
+  await assert.rejects(log.write(Buffer.from('record')), { code: 'ENOENT' });
 });
 
 test('a directory that cannot be created is refused with its path', async () => {

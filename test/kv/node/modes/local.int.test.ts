@@ -1,6 +1,7 @@
 /** Several nodes of local mode in one OS process. test/deployments/ has the tests with separate processes. */
 import assert from 'node:assert/strict';
-import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -161,6 +162,31 @@ test('an application on a copy of the directory never joins the original', async
   assert.equal(await get(production, 'a'), 'original');
   assert.deepEqual(production.node.nodes(), []);
   original.assertQuiet();
+});
+
+test('after the directory is removed, the running nodes stop serving and leave its path to new nodes', async (t) => {
+  const application = new Application(t);
+  const [voter, standby] = [await application.start({ locks: false }), await application.start({ locks: false })];
+  assert.equal(await get(standby, 'a'), null);
+  rmSync(application.dataDir, { recursive: true });
+  await until(() => hasReason(voter, 'disk_failed'));
+  await voter.stop();
+  await until(() => application.log.has('cluster_error', { node: standby.node.name }));
+  assert.equal(existsSync(application.dataDir), false);
+  assert.equal((await (await application.start()).ready()).role, 'voter');
+});
+
+test('a voter whose directory is replaced by a copy does not write to either of them', async (t) => {
+  const application = new Application(t);
+  const [{ dataDir }, elsewhere] = [application, temporaryDirectory(t)];
+  const voter = await application.start();
+  await set(voter, 'a', 1);
+  renameSync(dataDir, join(elsewhere, 'original'));
+  // Unlike `cpSync`, this also copies the socket of the lock.
+  execFileSync('cp', ['-a', join(elsewhere, 'original'), dataDir]);
+  await until(() => hasReason(voter, 'disk_failed'));
+  await assert.rejects(voter.node.run(() => kv.set('a', 2, { timeoutMs: 1500 })));
+  assert.equal(await get(await application.start(), 'a'), 1);
 });
 
 test('the directory of a larger cluster is refused', async (t) => {
