@@ -126,7 +126,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
   }
 
   protected override onCast(cast: ClusterCast): CastResult<null> {
-    if (cast.kind === 'said' || (cast.kind === 'trouble' && this.#logLimit.admits(cast.text)))
+    if (cast.kind === 'trouble' && this.#logLimit.admits(cast.text))
       this.#log({ code: cast.code, detail: plainText(cast.text) });
     return Next.noreply(null);
   }

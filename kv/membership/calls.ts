@@ -77,18 +77,15 @@ export type ClusterCast =
   | { readonly kind: 'watchBucket'; readonly bucket: string; readonly pid: Pid }
   | { readonly kind: 'withdraw'; readonly token: string }
   | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }
-  /** A line for the node's log. With `trouble`, repetitions are suppressed. */
-  | { readonly kind: 'said' | 'trouble'; readonly code: StoreLogCode; readonly text: string };
-
-const LOG_LINE = { code: (code: unknown) => (STORE_LOG_CODES as readonly unknown[]).includes(code), text: isText };
+  /** A line for the node's log. Repetitions are suppressed. */
+  | { readonly kind: 'trouble'; readonly code: StoreLogCode; readonly text: string };
 
 export const isClusterCast: Shape = union({
   bucketUp: { bucket: isName, supervisor: isPid, ephemeral: orNull(isFlag) },
   watchBucket: { bucket: isText, pid: isPid },
   withdraw: { token: isText },
   discovered: { names: isNames, failure: orNull(isText) },
-  said: LOG_LINE,
-  trouble: LOG_LINE,
+  trouble: { code: (code) => (STORE_LOG_CODES as readonly unknown[]).includes(code), text: isText },
 });
 
 export type ClusterNews =

@@ -184,7 +184,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     else if (message.kind === 'watchBucket') {
       this.#subscribers.add(message.pid, message.bucket);
       this.#publish();
-    } else if (message.kind === 'said' || this.#logLimit.admits(message.text))
+    } else if (this.#logLimit.admits(message.text))
       this.#log({ code: message.code, detail: plainText(message.text, LINE_CHARACTERS_MAX) });
     return Next.noreply(null);
   }

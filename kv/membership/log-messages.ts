@@ -233,7 +233,6 @@ const detail = (fields: { detail: string }): string => fields.detail;
 /** The store writes these messages itself. */
 export const STORE_MESSAGES: LogTable<Record<StoreLogCode, { detail: string }>> = {
   bucket_error: error(detail),
-  bucket_info: info(detail),
   cluster_error: error(detail),
   watch_error: error(detail),
 };

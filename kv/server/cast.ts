@@ -7,8 +7,8 @@ export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
 /** Registered when the node begins to stop: all threads see it at once. */
 export const STOPPING = 'Paxtor.Stopping';
 
-/** The store writes its own messages, and logs them under a code for the subsystem and the severity. */
-export const STORE_LOG_CODES = ['bucket_error', 'bucket_info', 'cluster_error', 'watch_error'] as const;
+/** The store writes its own messages, and logs them under a code for the subsystem. */
+export const STORE_LOG_CODES = ['bucket_error', 'cluster_error', 'watch_error'] as const;
 export type StoreLogCode = (typeof STORE_LOG_CODES)[number];
 
 /**
