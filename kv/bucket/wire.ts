@@ -16,7 +16,7 @@ import { nameAtom, type TermWriter } from '../../runtime/internal.ts';
 import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messages.ts';
 import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
-import { hashText } from '../paxos/hash.ts';
+import { hashText } from '../hash.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { isCount } from '../server/shape.ts';

@@ -5,7 +5,7 @@
  */
 import { isLower, sameBallot } from './ballot.ts';
 import { hasLife } from './change.ts';
-import { hashText } from './hash.ts';
+import { hashText } from '../hash.ts';
 import type { Acceptor, AcceptorEffect } from './acceptor.ts';
 import type { Ballot, Config, Entry, Key } from './messages.ts';
 

@@ -11,7 +11,7 @@
  */
 import { createCipheriv, createHash } from 'node:crypto';
 import type { ReadableFile } from '../../runtime/index.ts';
-import { hashText } from '../paxos/hash.ts';
+import { hashText } from '../hash.ts';
 
 const NUMBER_AT = 4;
 const LENGTH_AT = 8;

@@ -54,7 +54,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'kv/roles': ['kv/paxos'],
 };
 const FOR_ALL =
-  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|key|key-map|sets)\.ts$/;
+  /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|hash|key|key-map|sets)\.ts$/;
 
 /** `kv/bucket` of whatever lies in it. */
 const folderOf = (path: string): string => path.split('/', 2).join('/');

@@ -5,6 +5,7 @@
 import { Exit, type Down, type Pid, type Self } from '../../../runtime/index.ts';
 import { innerOf, onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
+import { hashText } from '../../hash.ts';
 import { ignoreStoreError } from '../retry.ts';
 import { clientAt, isServiceExpected, liveEntries } from '../service/client.ts';
 import { lockKey } from '../service/queue.ts';
@@ -133,7 +134,7 @@ export class Members {
   }
 
   #add(pid: Pid): Member {
-    const member: Member = { pid, seed: hashOf(pid.key), status: 'up' };
+    const member: Member = { pid, seed: mix(hashText(pid.key)), status: 'up' };
     this.#monitor(member);
     return member;
   }
@@ -145,7 +146,7 @@ export class Members {
 
   /** Rendezvous hashing: when a member joins or leaves, only its own share of the keys moves. */
   #highest(key: string, isEligible: (member: Member) => boolean): Pid | null {
-    const hash = hashOf(key);
+    const hash = hashText(key);
     let best: Pid | null = null;
     let bestRank = -Infinity;
     for (const member of this.#members.values()) {
@@ -154,13 +155,6 @@ export class Members {
     }
     return best;
   }
-}
-
-/** FNV-1a. A cryptographic hash would cost more than the rest of a call. */
-function hashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-  return mix(hash);
 }
 
 /** The finalizer of MurmurHash3, after which every bit depends on every bit of the input. */

@@ -1,6 +1,6 @@
 /** How keys are distributed over the shards of a table, which is the same on every member. */
 import type { TermWriter } from '../../../runtime/internal.ts';
-import { hashText } from '../../paxos/hash.ts';
+import { hashText } from '../../hash.ts';
 import type { Key, KeyedEntry } from '../../paxos/messages.ts';
 import { unpackEntry, writeEntry } from '../entry-fields.ts';
 import { writeCount } from '../fields.ts';
