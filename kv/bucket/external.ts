@@ -1,10 +1,9 @@
 /** What a bucket does differently in Postgres and Redis mode. Its proposer is then the one in kv/external/. */
-import type { Pid, Self } from '../../runtime/index.ts';
+import { isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
 import { KeyMap } from '../key-map.ts';
 import { proposerName } from '../server/bucket-names.ts';
-import { sleepInProcess } from '../server/processes.ts';
 import type { Selector } from '../server/selector.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
@@ -37,11 +36,19 @@ export function isExternal(at: Scheduler): boolean {
   return at.whereis(EXTERNAL_MODE) !== undefined;
 }
 
-/** After the loss of the system thread, the application may restart its bucket before the service is back. */
+/**
+ * Waits for the service, which may be restarting. An exit signal must end the wait: the service's supervisor stops the
+ * buckets before it restarts the service, so each would otherwise wait for the other.
+ */
 export async function startExternalProposer(shared: BucketContext, supervisor: Self): Promise<Pid> {
-  for (; ; await sleepInProcess(supervisor, SERVICE_POLL_MS)) {
+  for (;;) {
     const start = proposerStarts.get(innerOf(supervisor).scheduler);
     if (start !== undefined) return start(shared, supervisor);
+    const exit = await supervisor.receive(isExit(), { timeoutMs: SERVICE_POLL_MS, otherwise: null });
+    if (exit === null) continue;
+    // This fails the start, and the supervisor then handles the signal.
+    supervisor.send(supervisor.pid, exit);
+    supervisor.exit(exit.reason);
   }
 }
 

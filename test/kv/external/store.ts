@@ -12,12 +12,14 @@ import {
   Paxtor,
   startQuorate,
   withLock,
+  type Hold,
   type Quorate,
   type QuorateOptions,
   type WatchEvent,
 } from '../../../kv/index.ts';
 import { externalStores, type ExternalStore } from '../../../kv/external/store.ts';
 import { bucketPrefix } from '../../../kv/external/stored-cell.ts';
+import { CLUSTER } from '../../../kv/server/cast.ts';
 import { Exit, tuple, type Pid } from '../../../runtime/index.ts';
 import { GenServer, Next, Supervisor, type InitResult } from '../../../supervisors/index.ts';
 import { LogRecorder } from '../../kit/log.ts';
@@ -195,6 +197,18 @@ const CHECKS: Readonly<Record<string, Check>> = {
       a(() => withLock('another lock', (lock) => kv.set('guarded', 0, { holding: lock }))),
       { code: 'fenced' },
     );
+  },
+
+  async 'the store restarts after a crash of its service, and holders lose their locks'(a) {
+    const crash = async ({ signal }: Hold): Promise<void> => {
+      a.quorate.node.spawn((self) => self.exit(self.whereis(CLUSTER) as Pid, Exit.kill));
+      await until(() => signal.aborted, 'the lock to be lost');
+    };
+    await assert.rejects(
+      a(() => withLock('lock', crash)),
+      { code: 'lock_lost' },
+    );
+    await until(async () => (await a(() => kv.set('key', 1)).catch(() => null)) === 1, 'the bucket to restart');
   },
 
   async 'leaders, once and singletons are shared'(a, b) {
