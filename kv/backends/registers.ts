@@ -39,6 +39,8 @@ export interface BackendOptions {
   readonly timeoutMs?: number;
   /** The operation goes ahead of those that are queued. */
   readonly isUrgent?: boolean;
+  /** About how much a change writes. A backend limits the bytes in flight, so that urgent operations get through. */
+  readonly bytes?: number;
 }
 
 /** A write that was committed. Hints may be lost, late or out of order. */

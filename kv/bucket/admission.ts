@@ -23,15 +23,18 @@ const LOST_MS = 500;
 const sizes: WeakMap<Operation, number> = new WeakMap();
 
 /** Notes how large the largest value is that it writes or reads: many small ones cost little. */
-export function sized(operation: Operation, value: string | null): Operation {
-  if (value !== null && value.length >= NOTED_BYTES && value.length > (sizes.get(operation) ?? 0))
-    sizes.set(operation, value.length);
+export function sized(operation: Operation, bytes: number): Operation {
+  if (bytes >= NOTED_BYTES && bytes > sizeOf(operation)) sizes.set(operation, bytes);
   return operation;
+}
+
+export function sizeOf(operation: Operation): number {
+  return sizes.get(operation) ?? 0;
 }
 
 /** A value is copied, a key is also hashed and compared at each step. */
 function weightOf(operation: Operation): number {
-  return (sizes.get(operation) ?? 0) + 4 * operation.key.length;
+  return sizeOf(operation) + 4 * operation.key.length;
 }
 
 export class Admission {
@@ -136,8 +139,7 @@ export class Admission {
   #admit(operation: Operation): void {
     this.#running += 1;
     if (operation.kind === 'read') this.#reads += 1;
-    const value = this.#own()?.keys.get(operation.key)?.cell?.value;
-    if (typeof value === 'string') sized(operation, value);
+    sized(operation, valueBytes(this.#own()?.keys.get(operation.key)?.cell));
     this.#bytes += weightOf(operation);
   }
 }

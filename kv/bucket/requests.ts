@@ -7,6 +7,7 @@
  */
 import { nameAtom, tuple2, tuple3, type TermWriter } from '../../runtime/internal.ts';
 import { isPid, isTagged, isTuple, type Atom, type Env, type Pid } from '../../runtime/index.ts';
+import { valueBytes } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
@@ -97,7 +98,7 @@ const KINDS: readonly OperationRequest['kind'][] = ['get', 'put', 'claim', 'writ
 
 export function createOperationOf(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {
   const operation = createOf(request, env, nowMs, settle);
-  return 'value' in request ? sized(operation, request.value) : operation;
+  return 'value' in request ? sized(operation, valueBytes(request)) : operation;
 }
 
 function createOf(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {

@@ -26,6 +26,8 @@ export interface KeyRequest {
   readonly key: Key;
   readonly change: Change;
   readonly deadlineMs: number;
+  /** The size of the value that the change writes, if it is known. */
+  readonly bytes?: number;
   /** A process of this node that is known to have exited. */
   readonly exited?: Pid;
 }
@@ -131,7 +133,7 @@ export class ExternalKeys {
     }
     const steps: Step[] = [];
     const change = (found: Versioned | null): unknown => (steps[steps.length] = this.#step(request, found, known)).next;
-    const { current, isWritten } = await backend.change(key, change, { timeoutMs });
+    const { current, isWritten } = await backend.change(key, change, { timeoutMs, bytes: request.bytes ?? 0 });
     return { step: steps.findLast(({ next }) => next === (isWritten ? current?.value : KEEP)) as Step, current };
   }
 

@@ -23,6 +23,7 @@ import { takeOrDrop } from '../server/cast.ts';
 import { isSelector, type Selector } from '../server/selector.ts';
 import { isText, orNull, union, type Shape } from '../server/shape.ts';
 import { StoreServer } from '../server/store-server.ts';
+import { sizeOf } from '../bucket/admission.ts';
 import type { BucketContext } from '../bucket/context.ts';
 import type { Heads, PageRequest } from '../bucket/external.ts';
 import { headOf } from '../bucket/listing.ts';
@@ -158,6 +159,7 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
     const { result, stored, isWritten } = await this.#keys.apply({
       key,
       deadlineMs,
+      bytes: sizeOf(operation),
       change: kind === 'read' ? readChange : unlessCancelled,
     });
     const cell = stored?.cell ?? null;

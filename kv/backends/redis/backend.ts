@@ -1,6 +1,7 @@
 /** The `Backend` of Redis mode. Independent Redis or Valkey servers are the acceptors, and each instance proposes. */
 import type { Env, Self } from '../../../runtime/index.ts';
 import { renderError, sleep } from '../../../runtime/internal.ts';
+import { sized } from '../../bucket/admission.ts';
 import { StoreError } from '../../errors.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../operations/kv-options.ts';
 import type { Done } from '../../operations/results.ts';
@@ -157,10 +158,10 @@ export class RedisBackend implements Backend {
 
   /** The proposer refuses an operation at once while it has no quorum, so this repeats it until its timeout. */
   async #run(create: (settings: OperationSettings) => Operation, options: BackendOptions): Promise<Done> {
-    const { timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent } = options;
+    const { timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent, bytes = 0 } = options;
     const deadlineMs = this.#env.now() + timeoutMs;
     for (;;) {
-      const settled = await this.#proposer.run(create({ deadlineMs, isUrgent }));
+      const settled = await this.#proposer.run(sized(create({ deadlineMs, isUrgent }), bytes));
       if (settled.kind === 'ok' || settled.kind === 'applied') return settled;
       if (settled.kind === 'unknown' || settled.kind === 'lost') {
         const { code, message, details } = renderError(REDIS_ERRORS, 'redis_unknown_outcome', {});

@@ -55,3 +55,18 @@ test('startQuorate rejects a server that could lose writes', { skip }, async (t)
   const started = startQuorate({ redis: redis.with(0, unsafe.url), threads: 0, logger: false });
   await assert.rejects(started, errorWith('redis_settings', { address: unsafe.url, option: 'appendfsync' }));
 });
+
+test('a burst of large values is sent a few at a time, which leaves room for lease renewals', { skip }, async (t) => {
+  const servers = await startServers(t);
+  const [a] = (await startInstances(t, 1, { redis: urlsOf(servers), namespace: 'burst' })) as [Instance];
+  const keys = Array.from({ length: 20 }, (_, i) => `large ${i}`);
+  const value = 'x'.repeat(1e6);
+  for (const server of servers) server.freeze();
+  await a(() => Promise.allSettled(keys.map((key) => kv.set(key, value, { timeoutMs: 1000 }))));
+  for (const server of servers) server.thaw();
+  await a(() => kv.set('small', 1));
+  for (const server of servers) {
+    const fields = await (await server.connect()).hKeys('quorate:burst');
+    assert.ok(fields.filter((field) => field.includes('large')).length < keys.length);
+  }
+});

@@ -74,8 +74,7 @@ test('a backlog is served from both ends in linear time, each once', async () =>
 });
 
 test('a large one that was given up has its room until its reply comes, or counts as lost', () => {
-  const large = (round: number): Operation =>
-    sized({ kind: 'put', key: 'key', ballot: { round } } as Operation, 'x'.repeat(5e6));
+  const large = (round: number): Operation => sized({ kind: 'put', key: 'key', ballot: { round } } as Operation, 5e6);
   const [first, second, third] = [large(1), large(2), large(3)];
   const admission = new Admission(() => true);
   for (const one of [first, second, third]) admission.enter(one, 0);
