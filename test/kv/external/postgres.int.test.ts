@@ -55,6 +55,8 @@ test(
     const [a, b] = (await startInstances(t, 2, { postgres: own.url, leaseMs: 5000 })) as [Instance, Instance];
     const restore = await own.backUp();
     const former = await hold(a);
+    // An instance notices the loss only if it has seen a later state.
+    await b(() => kv.get('key'));
     await restore();
     const next = await hold(b);
     assert.equal(former.signal.aborted, true);
