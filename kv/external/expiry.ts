@@ -47,6 +47,8 @@ export class Expiry {
     this.#env = shared.env;
     this.#store = store;
     this.#keys = keys;
+    for (const [key, pid] of store.owners.get(shared.bucket) ?? []) this.#setOwner(key, pid);
+    store.owners.set(shared.bucket, this.#ownerOf);
     const unsubscribe = store.instances.onLeaseEnd((ended) => {
       for (const [key, { lease }] of this.#watched) if (lease === ended) void this.refresh(key);
     });

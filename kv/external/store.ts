@@ -6,6 +6,7 @@ import { leaseKey, type LeaseId } from '../coordination/leases/lease.ts';
 import { callService } from '../coordination/service/client.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { asStoreError, noQuorum } from '../errors.ts';
+import type { Key } from '../paxos/messages.ts';
 import { pause } from '../server/waiting.ts';
 import { Instances } from './instances.ts';
 
@@ -21,6 +22,8 @@ export class ExternalStore {
   readonly instances: Instances;
   /** The buckets that run on this node. */
   readonly buckets: Set<string> = new Set();
+  /** By bucket, the keys that are bound to a process of this node. They outlive a restart of the bucket. */
+  readonly owners: Map<string, Map<Key, Pid>> = new Map();
   /** The node must not take a lease before this time. */
   leasesFromMs = 0;
   readonly #at: Scheduler;

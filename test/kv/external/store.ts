@@ -119,6 +119,23 @@ const CHECKS: Readonly<Record<string, Check>> = {
     await until(async () => (await b(() => kv.get('bound'))) === null);
   },
 
+  async 'a key ends with its process, also after its bucket has restarted'(a, b) {
+    const options = { bucket: 'Restarted' };
+    const unswept = { ...options, sweepTimes: { collectAfterMs: 1e6, settleAfterMs: 1e6 } };
+    const pid = idle(a);
+    await a(async () => {
+      const first = await Bucket.startLink(options);
+      await kv.set('bound', 1, { ...options, pid });
+      await Supervisor.stop(first, Exit.normal);
+      await Bucket.startLink(unswept);
+      a.quorate.node.send(pid, 'exit');
+      await b(async () => {
+        await Bucket.startLink(options);
+        await until(async () => (await kv.get('bound', options)) === null);
+      });
+    });
+  },
+
   async 'keys that are bound to an instance end with its lease'(a, b) {
     await a(() =>
       Promise.all([kv.set('of node', 1, { node: a.quorate.node.name }), kv.set('of pid', 1, { pid: idle(a) })]),
