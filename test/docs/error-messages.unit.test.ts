@@ -21,6 +21,7 @@ import { assertSnapshot } from '../kit/snapshot.ts';
 
 /** A sample value for each field name that occurs in a message. */
 const SAMPLES: ErrorDetails = {
+  actor: 'cart("anna")',
   address: 'redis://10.0.0.1:6379',
   answer: 'ok',
   argument: 'isolated',
@@ -28,10 +29,12 @@ const SAMPLES: ErrorDetails = {
   base: 'GenServer',
   bucket: 'sessions',
   bytes: 20_000,
+  call: 'cart("anna").add',
   classId: 'User',
   command: 'quorate reset --data-dir /var/lib/app',
   copies: '',
   count: 31,
+  cycle: 'cart("anna").add -> stock("tea").take -> cart("anna").count',
   detail: 'a sample detail',
   errno: 'ENOENT',
   expected: 'true or false',
@@ -44,6 +47,7 @@ const SAMPLES: ErrorDetails = {
   known: ['first', 'second'],
   leaving: 'n3@10.0.0.3',
   limit: 30,
+  method: 'add',
   modes: ['local', 'postgres'],
   module: './worker.js',
   modules: './setup.js',

@@ -36,8 +36,8 @@ export interface Actors<A extends Actor> {
   /**
    * Returns a stub with the actor's methods. It does no I/O; the first call activates the actor.
    *
-   * A call resolves after its changes are durable, and rejects with whatever the method throws. When a node is lost, the
-   * call is resent until its deadline, and changes the state once. Other errors have a `code` and an `outcome`:
+   * A call resolves after its changes are durable, and rejects with whatever the method throws. When a node is lost,
+   * the call is resent until its deadline, and changes the state once. Other errors have a `code` and an `outcome`:
    *
    * - `timeout`, `aborted`, `stopped` and `too_old`: the call may have taken effect if the outcome is `unknown`.
    * - `overloaded`, `call_cycle`, `no_method`, `invalid_value`, `no_bucket` and `no_node`: it has not.
@@ -56,7 +56,7 @@ export interface Actors<A extends Actor> {
    * Rejects with `no_quorum`, `timeout` and `aborted`.
    */
   keys(options?: { readonly signal?: AbortSignal }): Promise<string[]>;
-  /** Activates the actor and resolves to its process, which exits when the actor sleeps or moves. Rejects like a call. */
+  /** Activates the actor and resolves to its process, which exits when it sleeps or moves. Rejects like a call. */
   pid(key: string, options?: Pick<ActorCallOptions, 'signal' | 'timeoutMs'>): Promise<Pid>;
 }
 
@@ -71,8 +71,8 @@ const definitions = new Map<string, Definition>();
 const registrationsAt: WeakMap<Scheduler, Map<string, Registration>> = new WeakMap();
 
 /**
- * Registers a class under a type name, and returns the access to its actors. Every instance that registers the type runs
- * a share of the actors and of their timers. It may be called before `startQuorate`.
+ * Registers a class under a type name, and returns the access to its actors. Every instance that registers the type
+ * runs a share of the actors and of their timers. It may be called before `startQuorate`.
  *
  * ```ts
  * class Counter extends Actor {

@@ -1,7 +1,7 @@
 /**
- * The outcomes of an actor's recent calls, which make a call run once however often it is sent. They are stored with the
- * state that the calls produced. Whatever is dropped leaves a watermark behind, so that a call is never mistaken for a
- * new one. Sessions follow Ongaro, "Consensus: Bridging Theory and Practice", section 6.3.
+ * The outcomes of an actor's recent calls, which make a call run once however often it is sent. They are stored with
+ * the state that the calls produced. Whatever is dropped leaves a watermark behind, so that a call is never mistaken
+ * for a new one. Sessions follow Ongaro, "Consensus: Bridging Theory and Practice", section 6.3.
  */
 import { createHash } from 'node:crypto';
 import { CALL_MS_MAX } from './options.ts';
