@@ -1,5 +1,6 @@
 /** All cases, in the order they run. */
 import type { BenchCase } from '../case.ts';
+import { actorCases } from './actors.bench.ts';
 import { callCases } from './call.bench.ts';
 import { codecCase } from './codec.bench.ts';
 import { exitsCase } from './exits.bench.ts';
@@ -35,4 +36,5 @@ export const benchCases: readonly BenchCase[] = [
   killedCase,
   ...largeStoreCases,
   ...lockCases,
+  ...actorCases,
 ];

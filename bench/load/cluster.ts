@@ -8,6 +8,8 @@ import { realEnv } from '../../runtime/internal.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
+import { registerCounters } from './counters.ts';
+import { CountingServer } from './counting-server.ts';
 import { createFolder } from './folder.ts';
 import { forkPeer } from './fork-peer.ts';
 import { serveHolders } from './lock-holder.ts';
@@ -19,11 +21,13 @@ const RIVAL = nameAtom('rival');
 /** Options that are omitted have the defaults of `startQuorate`. */
 export interface ClusterShape extends Pick<
   QuorateOptions,
-  'threads' | 'implicitSelf' | 'storage' | 'locks' | 'buckets'
+  'threads' | 'implicitSelf' | 'storage' | 'locks' | 'buckets' | 'postgres'
 > {
   readonly members: number;
   /** So much longer a message and its answer take. Only with `threads: 0`. */
   readonly roundTripMs?: number;
+  /** The forked nodes host the `Counter` actors, and each runs a `CountingServer` named `counter`. */
+  readonly hasCounters?: boolean;
 }
 
 export const DEFAULTS: ClusterShape = { members: 3 };
@@ -53,7 +57,7 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
     startMember(1, epmd.port, shape, directory),
     ...others.map((number) => forkPeer('cluster-member.js', [String(number), ...args])),
   ]);
-  await allSeated(quorate, members);
+  if (shape.postgres === undefined) await allSeated(quorate, members);
   const rival = tuple(RIVAL, nameAtom(memberName(2)));
   return {
     quorate,
@@ -77,13 +81,12 @@ export async function startMember(
   shape: ClusterShape,
   directory: string,
 ): Promise<Quorate> {
-  const { members, roundTripMs, ...options } = shape;
+  const { members, roundTripMs, hasCounters = false, ...options } = shape;
   const quorate = await startQuorate({
     name: memberName(number),
     cookie: 'bench',
-    clusterSize: members,
     epmd: { port: epmdPort, embedded: false },
-    dataDir: join(directory, String(number)),
+    ...(shape.postgres === undefined && { clusterSize: members, dataDir: join(directory, String(number)) }),
     logger: false,
     ...(roundTripMs === undefined ? {} : { transport: slowTransport(roundTripMs / 2) }),
     ...options,
@@ -95,6 +98,10 @@ export async function startMember(
     }),
   );
   serveHolders(quorate);
+  if (hasCounters && number > 1) {
+    registerCounters(true);
+    await quorate.node.run((self) => CountingServer.start(undefined, { self, name: nameAtom('counter') }));
+  }
   await quorate.ready({ timeoutMs: READY_TIMEOUT_MS });
   return quorate;
 }

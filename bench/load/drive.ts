@@ -7,8 +7,8 @@ import { quantileOf, sortNumbers } from '../statistics.ts';
 
 const WARMUP_MS = 100;
 const MEASURE_MS = 300;
-/** A throughput sample is taken over this long. */
-const WINDOW_MS = 50;
+/** A measurement is divided into this many throughput samples. */
+const WINDOWS = 6;
 const WINDOWS_MIN = 4;
 
 export interface Load {
@@ -38,12 +38,12 @@ export class LoadDriver {
     await this.#phase(outstanding, this.#size.of(lengthMs, 0), []);
   }
 
-  async drive(outstanding: number): Promise<Load> {
+  async drive(outstanding: number, lengthMs: number = MEASURE_MS): Promise<Load> {
     await this.#phase(outstanding, this.#size.of(WARMUP_MS, 0), []);
     const done: Completed[] = [];
     const start = performance.now();
-    await this.#phase(outstanding, this.#size.of(MEASURE_MS, 20), done);
-    return summarizeLoad(done, start, this.#size.of(WINDOW_MS, Infinity));
+    await this.#phase(outstanding, this.#size.of(lengthMs, 20), done);
+    return summarizeLoad(done, start, this.#size.of(lengthMs / WINDOWS, Infinity));
   }
 
   /** At least one request each, so that a phase of no length is a round of all. */

@@ -13,7 +13,7 @@ export interface Peer {
 }
 
 export async function forkPeer(program: string, args: readonly string[] = []): Promise<Peer> {
-  const child = fork(fileURLToPath(new URL(`./${program}`, import.meta.url)), args, { execArgv: [] });
+  const child = fork(fileURLToPath(new URL(`./${program}`, import.meta.url)), args, { execArgv: ['--expose-gc'] });
   const ended = once(child, 'exit').then(([code]: unknown[]) => {
     throw new Error(`${program} ended with ${String(code)} before it reported its port`);
   });

@@ -1,23 +1,14 @@
 /** Real Postgres and PgBouncer servers. If one is missing, the test is skipped, except with `CI=true`. */
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from 'pg';
+import { findPrograms, prepareDirectory, type ProgramOptions } from '../../bench/load/postgres-programs.ts';
 import { freePort } from './ports.ts';
 import { endWithTest, type Owner } from './programs.ts';
 import { until } from './wait.ts';
-
-/** Debian does not put the server's programs on the path. */
-const DEBIAN_VERSIONS = '/usr/lib/postgresql';
-
-/** Returns the directory of the programs, which is empty if they are on the path. */
-function findPrograms(): string | undefined {
-  const versions = existsSync(DEBIAN_VERSIONS) ? readdirSync(DEBIAN_VERSIONS) : [];
-  const directories = ['', ...versions.map((version) => join(DEBIAN_VERSIONS, version, 'bin'))];
-  return directories.find((directory) => spawnSync(join(directory, 'initdb'), ['--version']).status === 0);
-}
 
 function findPgBouncer(): string | undefined {
   return ['pgbouncer', '/usr/sbin/pgbouncer'].find((path) => spawnSync(path, ['--version']).status === 0);
@@ -29,20 +20,12 @@ export function skipWithoutPostgres(): string | false {
   return 'Postgres or PgBouncer is not installed (with CI=true this is a failure)';
 }
 
-/** Both refuse to run as root. */
-function giveToNobody(directory: string): { uid: number; gid: number } {
-  const idOf = (flag: string): number => Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }));
-  const [uid, gid] = [idOf('-u'), idOf('-g')];
-  chownSync(directory, uid, gid);
-  return { uid, gid };
-}
-
 export class PostgresServer {
   readonly port: number;
   readonly url: string;
   readonly #test: Owner;
   readonly #programs = findPrograms() ?? '';
-  readonly #options: { readonly cwd: string; readonly uid?: number; readonly gid?: number };
+  readonly #options: ProgramOptions;
   #server: ChildProcess | null = null;
 
   /** Starts a server with an empty database. It does not sync, so it must not lose power. */
@@ -59,7 +42,7 @@ export class PostgresServer {
     this.#test = test;
     this.port = port;
     this.url = urlAt(port);
-    this.#options = { cwd, ...(process.getuid?.() === 0 ? giveToNobody(cwd) : {}) };
+    this.#options = prepareDirectory(cwd);
     test.after(async () => {
       await this.stop();
       rmSync(cwd, { recursive: true, force: true });

@@ -1,0 +1,195 @@
+/** Durable actors on three nodes with default options, in Paxos mode and in Postgres mode. */
+import { Pool } from 'pg';
+import { kv, type Actors } from '../../kv/index.ts';
+import { atom, tuple } from '../../runtime/index.ts';
+import { GenServer } from '../../supervisors/index.ts';
+import type { BenchCase, Goal, Samples, Size, Variant } from '../case.ts';
+import { DEFAULTS, memberName, startCluster, type Cluster } from '../load/cluster.ts';
+import { registerCounters, type Counter } from '../load/counters.ts';
+import { LoadDriver, type Load, type Request } from '../load/drive.ts';
+import { missingPostgres, startPostgres } from '../load/postgres.ts';
+import { usedBytes } from '../measure.ts';
+
+const CALLERS = 64;
+const ACTIVE = 10_000;
+const WARMUP_MS = 2000;
+const MEASURE_MS = 3000;
+const [PAXOS, POSTGRES, ROW] = ['quorate', 'quorate, on Postgres', 'Postgres row'];
+
+interface Setup {
+  readonly size: Size;
+  readonly cluster: Cluster;
+  readonly counters: Actors<Counter>;
+  /** The key of one actor on each node that hosts actors, by node name. */
+  readonly keys: ReadonlyMap<string, string>;
+}
+
+/** This process is the first node and makes all calls. With `isHost: false`, it runs none of the actors. */
+function inBothModes(measure: (setup: Setup) => Promise<Samples>, { isHost = true } = {}): Variant[] {
+  const run = async (size: Size, mode: { readonly postgres?: string }): Promise<Samples> => {
+    const counters = registerCounters(isHost);
+    const cluster = await startCluster({ ...DEFAULTS, ...mode, hasCounters: true });
+    const samples = await measure({ size, cluster, counters, keys: await findKeys(counters, isHost ? 3 : 2) });
+    await cluster.stop();
+    return samples;
+  };
+  return [
+    { name: PAXOS, run: (size) => run(size, {}) },
+    { name: POSTGRES, missing: missingPostgres, run: async (size) => run(size, { postgres: await startPostgres() }) },
+  ];
+}
+
+/** Actors move while hosts are joining, so the keys are chosen after every host has been seen once. */
+async function findKeys(counters: Actors<Counter>, hosts: number): Promise<Map<string, string>> {
+  let next = 0;
+  const find = async (): Promise<Map<string, string>> => {
+    const keys = new Map<string, string>();
+    for (; keys.size < hosts; next++) keys.set((await counters.pid(`probe ${next}`)).node, `probe ${next}`);
+    return keys;
+  };
+  await find();
+  return find();
+}
+
+async function drive(size: Size, callers: number, request: Request): Promise<Load> {
+  const driver = new LoadDriver(request, size);
+  await driver.warmUp(callers, WARMUP_MS);
+  return driver.drive(callers, MEASURE_MS);
+}
+
+/** Fails unless every call has incremented the counter exactly once. */
+async function driveCounter(size: Size, callers: number, increment: () => Promise<number | undefined>): Promise<Load> {
+  let calls = 0;
+  const load = await drive(size, callers, () => (calls++, increment()));
+  const count = await increment();
+  if (count !== calls + 1) throw new Error(`the counter is at ${count} after ${calls + 1} calls`);
+  return load;
+}
+
+/** The actor is on another node than its callers, as a database would be. */
+function driveActor({ size, counters, keys }: Setup, callers: number): Promise<Load> {
+  return driveCounter(size, callers, () => counters.get(keys.get(memberName(2)) as string).increment());
+}
+
+/** Each caller has its own connection and uses a prepared statement. */
+function postgresRow(callers: number, toSamples: (load: Load) => Samples): Variant {
+  const update = { name: 'increment', text: 'UPDATE counters SET count = count + 1 WHERE id = 1 RETURNING count' };
+  const run = async (size: Size): Promise<Samples> => {
+    const pool = new Pool({ connectionString: await startPostgres(), max: callers });
+    await pool.query('CREATE TABLE counters (id int PRIMARY KEY, count int); INSERT INTO counters VALUES (1, 0)');
+    const load = await driveCounter(
+      size,
+      callers,
+      async () => (await pool.query<Counter['state']>(update)).rows[0]?.count,
+    );
+    await pool.end();
+    return toSamples(load);
+  };
+  return { name: ROW, missing: missingPostgres, run };
+}
+
+async function measureWrite(setup: Setup): Promise<Samples> {
+  const { size } = setup;
+  const server = tuple(atom('counter'), atom(memberName(2)));
+  const { p50: write } = await driveActor(setup, 1);
+  const { p50: update } = await driveCounter(size, 1, () => kv.update<number>('count', (count) => (count ?? 0) + 1));
+  const { p50: call } = await driveCounter(size, 1, () => GenServer.call(server, 1) as Promise<number>);
+  return { write: [write], 'kv.update': [update], 'GenServer.call': [call], ratio: [write / (update + call)] };
+}
+
+async function measureActivation({ size, counters }: Setup): Promise<Samples> {
+  const sets = await drive(size, CALLERS, (i) => kv.set(`key ${i}`, i));
+  const activations = await drive(size, CALLERS, (i) => counters.get(`new ${i}`).increment());
+  return { rate: activations.rate, 'kv.set': sets.rate };
+}
+
+/** Resolves to the keys. */
+async function activate(counters: Actors<Counter>, prefix: string, count: number): Promise<string[]> {
+  const keys = Array.from({ length: count }, (_, i) => `${prefix} ${i}`);
+  const remaining = keys.values();
+  const caller = async (): Promise<void> => {
+    for (const key of remaining) await counters.get(key).increment();
+  };
+  await Promise.all(Array.from({ length: CALLERS }, caller));
+  return keys;
+}
+
+/** The stored records are on the system threads, so they are not counted. They also exist while an actor sleeps. */
+async function measureMemory({ size, counters, keys }: Setup): Promise<Samples> {
+  const count = size.of(ACTIVE, 100);
+  const measure = async (): Promise<{ hosts: number; caller: number }> => {
+    const each = await Promise.all([...keys.values()].map((key) => counters.get(key).usedBytes()));
+    return { hosts: each.reduce((sum, bytes) => sum + bytes), caller: usedBytes() };
+  };
+  await activate(counters, 'warm-up', count / 2);
+  const before = await measure();
+  await activate(counters, 'idle', count);
+  const after = await measure();
+  return { host: [(after.hosts - before.hosts) / count], caller: [(after.caller - before.caller) / count] };
+}
+
+async function measureFailover({ size, cluster, counters }: Setup): Promise<Samples> {
+  const keys = await activate(counters, 'active', size.of(ACTIVE, 100));
+  const startMs = performance.now();
+  cluster.kill();
+  const results = await Promise.allSettled(keys.map((key) => counters.get(key).increment()));
+  const recoveryMs = performance.now() - startMs;
+  const counts = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  if (counts.some((count) => count !== 2)) throw new Error('an increment was lost or repeated');
+  return { recovery: [recoveryMs * 1000], failed: [keys.length - counts.length] };
+}
+
+function forBothModes(...goals: readonly Omit<Goal, 'of'>[]): Goal[] {
+  return [PAXOS, POSTGRES].flatMap((of) => goals.map((goal) => ({ ...goal, of })));
+}
+
+const hotFigures = ({ rate, p50, p99 }: Load): Samples => ({ rate, p50: [p50], p99: [p99] });
+
+export const actorCases: readonly BenchCase[] = [
+  {
+    name: 'actors/hot',
+    about: 'one actor on another node, 64 callers, every call a write; and the same as UPDATE ... RETURNING of one row',
+    figures: { rate: 'per_s', p50: 'us', p99: 'us' },
+    variants: [
+      ...inBothModes(async (setup) => hotFigures(await driveActor(setup, CALLERS))),
+      postgresRow(CALLERS, hotFigures),
+    ],
+    goals: forBothModes({ figure: 'rate', to: ROW, atLeast: 5 }),
+  },
+  {
+    name: 'actors/write',
+    about: 'median latency of a write with one caller, and its ratio to a kv.update plus a GenServer.call to that node',
+    figures: { write: 'us', 'kv.update': 'us', 'GenServer.call': 'us', ratio: 'times' },
+    variants: [...inBothModes(measureWrite), postgresRow(1, ({ p50 }) => ({ write: [p50] }))],
+    goals: forBothModes({ figure: 'ratio', atMost: 1.2 }, { figure: 'write', to: ROW }),
+  },
+  {
+    name: 'actors/activation',
+    about: 'first calls to new actors, each a write, 64 at a time; and kv.set of new keys',
+    figures: { rate: 'per_s', 'kv.set': 'per_s' },
+    variants: inBothModes(measureActivation),
+    goals: [PAXOS, POSTGRES].map((of) => ({ figure: 'rate', of, to: of, toFigure: 'kv.set', atLeast: 0.25 })),
+  },
+  {
+    name: 'actors/memory',
+    about: 'heap per idle activation with 10,000 of them, on their hosts and on a node that only calls them',
+    figures: { host: 'bytes', caller: 'bytes' },
+    variants: inBothModes(measureMemory, { isHost: false }),
+    // The limit for the caller allows for noise. One map entry with its key would exceed it.
+    goals: forBothModes({ figure: 'host', atMost: 5000 }, { figure: 'caller', atMost: 40 }),
+    passes: 1,
+  },
+  {
+    name: 'actors/failover',
+    about: 'one node is killed, and all 10,000 active actors are called at once: the time until the last reply',
+    figures: { recovery: 'us', failed: 'count' },
+    variants: inBothModes(measureFailover),
+    goals: [
+      // The limit is the default lease of the mode plus 5 s.
+      { figure: 'recovery', of: PAXOS, atMost: 10_000_000 },
+      { figure: 'recovery', of: POSTGRES, atMost: 20_000_000 },
+      ...forBothModes({ figure: 'failed', atMost: 0 }),
+    ],
+    passes: 1,
+  },
+];
