@@ -4,6 +4,7 @@ import type { ChangeHint, RegisterKey, Versioned } from '../../backends/register
 import { asStoreError, type StoreError } from '../../errors.ts';
 import { pause } from '../../server/waiting.ts';
 import { retryUntilAvailable } from '../retry.ts';
+import { clientAt } from '../service/client.ts';
 import { registersAt } from '../service/remote-registers.ts';
 import type { StoredActor } from './record.ts';
 
@@ -50,7 +51,11 @@ class Feed {
   #version = 0;
 
   constructor(at: Scheduler, key: RegisterKey) {
-    const unsubscribe = registersAt(at).onChange(key, (hint) => this.#onHint(hint));
+    const unsubscribe = clientAt(at).subscribe({ kind: 'subscribe', prefix: key }, (event) => {
+      if (event.kind === 'hint') this.#onHint(event.hint);
+      // The node has stopped, so the next read fails at once and ends the watchers.
+      else if (event.kind === 'closed') this.#nextRead.abort();
+    });
     onAbort(this.#closing.signal, unsubscribe);
     this.#keepReading(at, key).catch((error: unknown) => {
       this.error = asStoreError(error);
