@@ -3,6 +3,7 @@
  * catch it within `seedsMax` seeds.
  */
 import { REDIS_CONTROLS } from '../redis/controls.ts';
+import { ACTOR_CONTROLS } from './actor-controls.ts';
 import { LOCK_CONTROLS } from './lock-controls.ts';
 import type { ModuleReplacement } from './system.ts';
 
@@ -153,6 +154,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     '',
   ]),
   ...LOCK_CONTROLS,
+  ...ACTOR_CONTROLS,
   ...REDIS_CONTROLS,
 ];
 

@@ -1,6 +1,7 @@
 /** What a run is like: chosen by its scenario and drawn from its seed. */
 import type { Random } from '../../../kv/testing/random.ts';
 import type { PostgresParameters } from '../postgres/database.ts';
+import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
 import type { Plot } from './plan.ts';
 
@@ -42,6 +43,8 @@ export interface Parameters {
   readonly locks: LockParameters | null;
   /** Null if the nodes are the voters. */
   readonly postgres: PostgresParameters | null;
+  /** Null if the nodes host no durable actors. */
+  readonly actors: ActorParameters | null;
 }
 
 /** What happens to a cluster, and what operators ask of it (faults.ts). */
@@ -85,6 +88,8 @@ export interface Spec {
   readonly replaceAfterMs?: readonly number[];
   readonly ledgerWrites?: readonly [least: number, most: number];
   readonly locks?: LockSpec;
+  /** Durable actors are called instead of locks. It needs `locks` for the leases. */
+  readonly actorCalls?: readonly [least: number, most: number];
   /** The nodes run in Postgres mode, and one of these shares of their exchanges fails. It needs `isSmall`. */
   readonly postgresFaults?: readonly number[];
   /** Nothing else happens than this. */
@@ -139,6 +144,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
       spec.postgresFaults === undefined
         ? null
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
+    actors: spec.actorCalls === undefined ? null : drawActorParameters(random, spec.actorCalls),
   };
 }
 
@@ -153,6 +159,7 @@ export function describeParameters(p: Parameters): string {
     `(puts ${p.puts}, changes ${p.changes}, bound ${p.bound}); faults: ${faults || 'none'}; latency ${p.latencyMs.join('-')} ms, ` +
     `disk ${p.saveMs.join('-')} ms, tick time ${p.netTicktimeMs} ms, clocks off by up to ${p.skewMs} ms` +
     (p.locks === null ? '' : `; ${describeLocks(p.locks)}`) +
+    (p.actors === null ? '' : `; ${describeActors(p.actors)}`) +
     (p.postgres === null ? '' : `; Postgres faults ${p.postgres.faults}${p.postgres.isPooled ? ', pooled' : ''}`)
   );
 }

@@ -4,6 +4,7 @@
  */
 import { Random } from '../../../kv/testing/random.ts';
 import type { Knobs } from '../scenario.ts';
+import { drawCalls, type PlannedCall } from './actor-plan.ts';
 import { drawRequest, type PlannedRequest } from './lock-plan.ts';
 import { drawParameters, type FaultKind, type Parameters, type Spec } from './parameters.ts';
 
@@ -55,6 +56,8 @@ export interface Plan {
   readonly faults: readonly PlannedFault[];
   /** For locks and roles. */
   readonly requests: readonly PlannedRequest[];
+  /** For durable actors. */
+  readonly calls: readonly PlannedCall[];
 }
 
 export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
@@ -84,6 +87,7 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
     operations: operations.filter((_, i) => knobs[`op${i + 1}`] !== 0),
     faults: faults.filter((_, i) => knobs[`fault${i + 1}`] !== 0),
     requests: requests.filter(({ id }) => knobs[`request${id}`] !== 0),
+    calls: drawCalls(random, { ...parameters, busyMs }).filter(({ id }) => knobs[`call${id}`] !== 0),
   };
 }
 
@@ -93,6 +97,7 @@ export function knobsOf(plan: Plan): Knobs {
   for (const [i] of plan.operations.entries()) knobs[`op${i + 1}`] = 1;
   for (const [i] of plan.faults.entries()) knobs[`fault${i + 1}`] = 1;
   for (const { id } of plan.requests) knobs[`request${id}`] = 1;
+  for (const { id } of plan.calls) knobs[`call${id}`] = 1;
   return knobs;
 }
 

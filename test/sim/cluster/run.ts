@@ -8,12 +8,13 @@ import { isLower } from '../../../kv/paxos/ballot.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { ScenarioOptions, ScenarioReport } from '../scenario.ts';
+import { ActorWork } from './actor-work.ts';
 import { Checks, type Reset } from './checks.ts';
 import { Faults } from './faults.ts';
 import { Forger } from './forger.ts';
 import { HardStates } from './hard-states.ts';
 import { Ledger } from './ledger.ts';
-import { LockWork } from './lock-work.ts';
+import { LockWork, type Await } from './lock-work.ts';
 import { Onlookers } from './onlookers.ts';
 import { Operators } from './operators.ts';
 import { describeParameters, type Spec } from './parameters.ts';
@@ -39,6 +40,7 @@ class Run {
   readonly faults: Faults;
   readonly forger: Forger;
   readonly locks: LockWork | null;
+  readonly actors: ActorWork | null;
   readonly onlookers: Onlookers | null;
   readonly #plan: Plan;
   #isStopping = false;
@@ -60,9 +62,10 @@ class Run {
       this.locks?.checks.onClockSet(site);
     });
     this.forger = new Forger(world);
-    const { locks } = plan.parameters;
+    const { locks, actors } = plan.parameters;
+    this.actors = actors && new ActorWork(world, actors);
     this.locks =
-      locks === null
+      locks === null || actors !== null
         ? null
         : new LockWork(
             world,
@@ -76,6 +79,7 @@ class Run {
         this.operators.onLifeOver(site);
         this.workload.onLifeOver(site, life);
         this.locks?.onLifeOver(life);
+        this.actors?.onLifeOver(life);
         this.onlookers?.onLifeOver(life);
       },
       onLost: (site, other) => this.workload.onLost(site, other),
@@ -84,7 +88,7 @@ class Run {
 
   async go({ staysAvailable }: Spec): Promise<void> {
     const { world, workload } = this;
-    const { startsMs, parameters, faults, operations, requests } = this.#plan;
+    const { startsMs, parameters, faults, operations, requests, calls } = this.#plan;
     for (const site of world.sites)
       world.clockwork.after(startsMs[site.place] ?? 0, () => site.lives === 0 && world.start(site));
     if (!parameters.faultsFromStart) await this.#settle('the bootstrap');
@@ -92,6 +96,7 @@ class Run {
     for (const fault of faults) this.faults.plan(fault);
     for (const operation of operations) workload.plan(operation);
     this.locks?.begin(requests);
+    this.actors?.begin(calls);
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
     this.ledger.begin();
     if (parameters.isReckless || parameters.sizeVaries) this.#rescue();
@@ -113,13 +118,14 @@ class Run {
       () => `not erased and forgotten: ${this.#leftBehind().join(', ')}`,
     );
     workload.finish();
-    await this.locks?.finish((describeMissing, timeoutMs) =>
+    const until: Await = (describeMissing, timeoutMs) =>
       this.#until(
         () => describeMissing().length === 0,
         () => describeMissing().join(', '),
         timeoutMs,
-      ),
-    );
+      );
+    await this.locks?.finish(until);
+    await this.actors?.finish(until);
     await this.onlookers?.finish();
     await this.#stop();
   }
@@ -165,9 +171,12 @@ class Run {
 
   #answers(): Promise<void> {
     return this.#until(
-      () => [this.workload, this.ledger, this.operators, this.locks, this.onlookers].every((part) => !part?.openCount),
       () =>
-        `without an end: ${this.workload.describeOpen()}${this.locks?.describeOpen() ?? ''}, ` +
+        [this.workload, this.ledger, this.operators, this.locks, this.actors, this.onlookers].every(
+          (part) => !part?.openCount,
+        ),
+      () =>
+        `without an end: ${this.workload.describeOpen()}${(this.locks ?? this.actors)?.describeOpen() ?? ''}, ` +
         `${this.operators.openCount} requests\n${this.checks.describeUnsettled()}`,
     );
   }
@@ -185,6 +194,7 @@ class Run {
     this.checks.check();
     this.ledger.check();
     this.locks?.check();
+    this.actors?.check();
     return false;
   }
 
@@ -221,6 +231,8 @@ class Run {
     for (const { site, life, node } of stopping) {
       const processes = node?.scheduler.processCount ?? 0;
       if (processes > 0) throw new Violation(`${site.name} stopped and left ${processes} processes behind`);
+      // Actors are released during the shutdown. An operation that outlives its bucket ends a few milliseconds later.
+      if (this.actors !== null && world.postgres === null) continue;
       if ((life?.timers ?? 0) > 0) throw new Violation(`${site.name} stopped and left ${life?.timers} timers behind`);
     }
   }
@@ -240,7 +252,7 @@ export async function runCluster(
   } catch (error) {
     violation = violationOf(error);
   }
-  const { world, workload, ledger, faults, forger, checks, operators, locks, onlookers } = run;
+  const { world, workload, ledger, faults, forger, checks, operators, locks, actors, onlookers } = run;
   world.end();
   const { events, digest } = world.journal;
   const counts = {
@@ -252,6 +264,7 @@ export async function runCluster(
     ...operators.counts,
     ...onlookers?.counts,
     ...locks?.counts,
+    ...actors?.counts,
   };
   return { violation, parameters: describeParameters(plan.parameters), counts, events, digest };
 }

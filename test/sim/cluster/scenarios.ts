@@ -95,6 +95,8 @@ const FAULTY_LOCKS: Spec = {
   },
 };
 
+const ACTORS: Spec = { isLong: true, actorCalls: [60, 200], locks: { requests: [0, 0] } };
+
 const scenario = createClusterScenario;
 
 export const CLUSTER_SCENARIOS: readonly Scenario[] = [
@@ -334,6 +336,26 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     postgresFaults: [0],
     locks: { requests: [0, 0], leasesMs: [500, 2000, 5000] },
     plot: drawTakeover,
+  }),
+  // A machine that sleeps and has its clock set back may answer a read too late, so no scenario has both faults.
+  scenario('actors/faults', 'durable actors are called while nodes are partitioned, pause and restart', {
+    ...FAULTY_LOCKS,
+    ...ACTORS,
+    sizes: [3],
+    faults: { ...FAULTY_LOCKS.faults, sleep: [0, 0], blackout: [0, 1] },
+  }),
+  scenario('actors/takeovers', 'a host of actors fails for longer than its lease', {
+    ...ONLY_LOCKS,
+    ...ACTORS,
+    sizes: [VOTERS],
+    surplus: [0, 1],
+    replaceAfterMs: [20_000],
+    plot: drawTakeover,
+  }),
+  scenario('actors/postgres', 'actors in Postgres mode, while connections and nodes fail', {
+    ...ON_POSTGRES,
+    ...ACTORS,
+    faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
   }),
   scenario('everything', 'all kinds of faults and operations at once', {
     ...UNDER_LOAD,

@@ -39,6 +39,8 @@ export type System = Pick<
   | 'leader'
   | 'cron'
   | 'once'
+  | 'actors'
+  | 'Actor'
   | 'StoreError'
   | 'Cluster'
   | 'Bucket'
