@@ -1,39 +1,48 @@
 /**
- * A chat room for the guests of three nodes. The room is one process, which the first word starts on one of the nodes:
- * so all read the same, in the same order. Who is there is known to a group of processes: when the node of the room is
- * lost the next word starts it elsewhere, and nobody has to come in again.
+ * A chat room as a durable actor, served by three nodes. Open the printed addresses in several tabs. Each node follows
+ * the room with `watch` and sends its state as server-sent events, so all tabs show the same messages in the same order.
  */
-import { setTimeout as delay } from 'node:timers/promises';
-import { Paxtor } from 'quorate';
-import { run, send, type Self } from 'quorate/runtime';
-import { GenServer, Next, Pg, type Call, type CallResult, type From } from 'quorate/supervisors';
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { pipeline } from 'node:stream/promises';
+import { Actor, actors } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
+import { PAGE } from './page.ts';
 
-const GUESTS = 3;
+class Room extends Actor {
+  state = { messages: [] as { name: string; text: string }[] };
 
-class Room extends GenServer<void, Call<string, number>> {
-  override async handleCall(words: string, _from: From<number>): Promise<CallResult<void, number>> {
-    const guests = await Pg.getMembers('guests of the kitchen');
-    for (const guest of guests) send(guest, words);
-    return Next.reply(guests.length, undefined);
+  say(name: string, text: string): void {
+    // The state is rewritten whole, so the room keeps only the latest messages.
+    this.state.messages = [...this.state.messages.slice(-49), { name: name.slice(0, 40), text: text.slice(0, 500) }];
   }
 }
 
-async function visit(self: Self, name: string): Promise<void> {
-  // not before Pg runs here, which the room needs: from now on others may start it on this node
-  const kitchen = Paxtor.name('kitchen', Room);
-  await Pg.join('guests of the kitchen', self.pid);
-  while ((await Room.call(kitchen, `${name} is here`)) < GUESTS) await delay(50);
-  await Room.call(kitchen, `${name} says goodbye`);
-  for (let goodbyes = 0; goodbyes < GUESTS;) {
-    const words = (await self.receive()) as string;
-    if (!words.endsWith('goodbye')) continue;
-    goodbyes += 1;
-    console.log(`${name} reads: ${words}`);
+const rooms = actors('room', Room);
+
+async function* events(room: string, signal: AbortSignal): AsyncGenerator<string> {
+  for await (const { messages } of rooms.watch(room, { signal })) yield `data: ${JSON.stringify(messages)}\n\n`;
+}
+
+async function serve({ method, url = '/' }: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { pathname, searchParams: query } = new URL(url, 'http://localhost');
+  const room = query.get('room') ?? 'lobby';
+  if (pathname === '/events') {
+    const closed = new AbortController();
+    response.once('close', () => closed.abort());
+    await pipeline(events(room, closed.signal), response.writeHead(200, { 'content-type': 'text/event-stream' }));
+  } else if (method === 'POST') {
+    await rooms.get(room).say(query.get('name') ?? '', query.get('text') ?? '');
+    response.writeHead(204).end();
+  } else {
+    response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(PAGE);
   }
 }
 
-await onThreeNodes(import.meta.url, async (_quorate, number) => {
-  await Pg.startLink();
-  await run((self) => visit(self, ['anna', 'bert', 'carl'][number - 1] as string));
+await onThreeNodes(import.meta.url, async () => {
+  const server = createServer((request, response) => void serve(request, response).catch(() => response.destroy()));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  console.log(`chat at http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await once(server, 'close');
 });

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
+import { skipWithoutChromium, startBrowser } from '../kit/browser.ts';
 import { hasElixir } from '../kit/elixir.ts';
 import { exampleProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
@@ -32,12 +33,6 @@ test('digits: each digit is printed five times in a row, in three turns', async 
   assert.equal(status, 0, stderr);
   assert.match(stdout, /^(?:(\d)\1{4}){30}\n$/);
   for (let digit = 0; digit < 10; digit++) assert.equal(stdout.split(String(digit).repeat(5)).length, 3 + 1, stdout);
-});
-
-test('counters: three nodes count together', async (context) => {
-  const machine = await Machine.create(context);
-  const { status, stdout, stderr } = await start(machine, 'counters').ended;
-  assert.deepEqual({ status, stdout }, { status: 0, stdout: 'apples 30\nbananas 15\n' }, stderr);
 });
 
 test('one at a time: tickets are unique across nodes, and an aborted request blocks no other', async (context) => {
@@ -97,16 +92,38 @@ test('leader: each node leads once, and observers see only real leaders', async 
     assert.match(line, /sends its orders to example([123])@127\.0\.0\.1, http:\/\/10\.0\.0\.\1$/);
 });
 
-test('chat-room: all guests read the same messages in the same order', async (context) => {
-  const lines = await linesOf(context, 'chat-room');
-  const [anna, bert, carl] = ['anna', 'bert', 'carl'].map((name) =>
-    lines.flatMap((line) => new RegExp(`^${name} reads: (.*)$`).exec(line)?.[1] ?? []),
-  );
+test('cart: the items of three nodes are bought once', async (context) => {
+  assert.deepEqual(await linesOf(context, 'cart'), [
+    'anna buys bread, milk, tea',
+    'a second checkout fails: the cart is empty',
+  ]);
+});
+
+test('seat-booking: three customers get two different seats', async (context) => {
+  const seats = partsOf(await linesOf(context, 'seat-booking'), /^(?:anna|bert|carl): (.*)$/);
+  assert.deepEqual(seats.sort(), ['A1', 'A2', 'sold out']);
+});
+
+test('chat-room: the pages of all nodes show the same messages', { skip: skipWithoutChromium() }, async (context) => {
+  const example = start(await Machine.create(context), 'chat-room');
+  const browser = await startBrowser(context);
+  const chat = async (url: string, i: number): Promise<string[]> => {
+    const page = await browser.newPage();
+    await page.goto(url);
+    await page.getByLabel('Name').fill(`guest ${i}`);
+    await page.getByLabel('Message').fill('<b>hello</b>');
+    await page.getByLabel('Message').press('Enter');
+    await page.getByRole('listitem').nth(2).waitFor();
+    return page.getByRole('listitem').allTextContents();
+  };
+  const [first = [], ...others] = await Promise.all((await addressesOf(example)).map(chat));
   assert.deepEqual(
-    [...(anna ?? [])].sort(),
-    ['anna', 'bert', 'carl'].map((name) => `${name} says goodbye`),
+    first.toSorted(),
+    [0, 1, 2].map((i) => `guest ${i}: <b>hello</b>`),
   );
-  assert.deepEqual([bert, carl], [anna, anna]);
+  assert.deepEqual(others, [first, first]);
+  example.child.kill('SIGTERM');
+  await example.ended;
 });
 
 test('rate-limiter: of three hundred requests at three nodes a hundred pass', async (context) => {
