@@ -2,8 +2,8 @@
  * A cluster of real nodes in the process of a test, under virtual time: minutes pass in milliseconds, and a seed
  * decides everything that is left to chance, so that what was found once is found again.
  */
-import { Exit, QuorateError, type Env } from '../../runtime/index.ts';
-import { assertKnown, BadArgumentError, isThenable } from '../../runtime/internal.ts';
+import { Exit, isPid, QuorateError, type Env, type Pid } from '../../runtime/index.ts';
+import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../runtime/internal.ts';
 import type { QuorateOptions } from '../node/quorate-options.ts';
 import { startQuorate } from '../node/quorate.ts';
 import { Clockwork, nextTurn } from './clockwork.ts';
@@ -16,6 +16,8 @@ import { Waits } from './waits.ts';
 import { SimulatedWorld, type Site } from './world.ts';
 
 const WITHIN_MS = 600_000;
+/** Enough for the nodes to reconnect, get new leases and run what is overdue. */
+const RESUMED_MS = 60_000;
 const SAVE_MS = [0.1, 5] as const;
 
 /** Nodes have names that are as short as `n1` in a test. */
@@ -123,16 +125,26 @@ export class TestCluster {
     return this.#world.story;
   }
 
-  /** The node of that name. @throws `badarg` */
-  node(name: NodeOrName): TestNode {
-    return this.nodes[this.#siteOf(name, 'node').place] as TestNode;
+  /** The node with that name, or the node of a process such as an actor. @throws `badarg` */
+  node(name: NodeOrName | Pid): TestNode {
+    const node = isPid(name) ? name.node.replace(/@.*/, '') : name;
+    return this.nodes[this.#siteOf(node, 'node').place] as TestNode;
   }
 
-  /** Lets so much time pass. */
-  async advance(ms: number): Promise<void> {
+  /**
+   * Lets `ms` pass. Every heartbeat is simulated, so an hour takes several seconds.
+   *
+   * With `skip`, all nodes are paused until the last minute, and any duration takes a fraction of a second. The timers
+   * that have become due then run late and once. As after a real pause, the nodes have lost their locks.
+   */
+  async advance(ms: number, options: { readonly skip?: boolean } = {}): Promise<void> {
     assertMs(ms, 'advance');
+    assertKnown(options, { skip: true }, 'advance');
+    assertFlags(options, ['skip'], 'advance');
     this.#assertOpen();
-    await this.#waits.until(() => false, ms);
+    const pausedMs = options.skip === true ? Math.max(0, ms - RESUMED_MS) : 0;
+    if (pausedMs > 0) await this.#pauseNodes(pausedMs);
+    await this.#waits.until(() => false, ms - pausedMs);
   }
 
   /**
@@ -240,6 +252,13 @@ export class TestCluster {
     const what = 'another simulated cluster was started in this process';
     this.#waits.reject(new QuorateError('closed', `${what}: there is one at a time, so run such tests one by one`));
     return this.close().catch(() => undefined);
+  }
+
+  async #pauseNodes(ms: number): Promise<void> {
+    const lives = this.#world.sites.flatMap(({ life }) => life ?? []);
+    this.#world.note(-1, 'all nodes are paused', `${ms} ms`);
+    for (const life of lives) life.freeze();
+    await this.#waits.until(() => false, ms).finally(() => lives.forEach((life) => life.thaw()));
   }
 
   #fail(reason: unknown): void {
