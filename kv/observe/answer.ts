@@ -1,9 +1,10 @@
 /** What the page asks for, by its path below the token, and what it gets. */
 import type { LocalNode } from '../../runtime/index.ts';
-import { innerOf, runProcess } from '../../runtime/internal.ts';
+import { runProcess } from '../../runtime/internal.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
 import { act, isAction, stopRefusal } from './actions.ts';
+import { findActors, observeActor, sampleActors } from './actors.ts';
 import { adviceFor } from './advice.ts';
 import type {
   Action,
@@ -42,22 +43,27 @@ export class Answers {
   find(path: string, query: URLSearchParams): Promise<unknown> | undefined {
     const given = (name: string): string => (query.get(name) ?? '').slice(0, FIND_MAX);
     const bucket = given('bucket') || DEFAULT_BUCKET;
+    const at = this.#node.scheduler;
     switch (path) {
       case 'cluster':
         return this.#cluster(given('from') || this.#nodes.first());
       case 'work':
         return this.#fresh.get(`work ${given('find')}`, () =>
-          runProcess(this.#node.scheduler, (self) =>
-            observeWork(innerOf(self).scheduler.env.systemTime(), given('find')),
-          ),
+          runProcess(at, () => observeWork(at.env.systemTime(), given('find'))),
         );
       case 'keys':
         return this.#fresh
-          .get(`keys ${bucket}`, () => runProcess(this.#node.scheduler, () => allKeys(bucket)))
+          .get(`keys ${bucket}`, () => runProcess(at, () => allKeys(bucket)))
           .then((all) => observeKeys(bucket, all, given('find')));
       case 'key':
         // a key may be as long as it likes
-        return runProcess(this.#node.scheduler, () => observeKey(bucket, query.get('id') ?? ''));
+        return runProcess(at, () => observeKey(bucket, query.get('id') ?? ''));
+      case 'actors':
+        return this.#fresh
+          .get('actors', () => runProcess(at, () => sampleActors(at)))
+          .then((samples) => findActors(at, samples, query.get('find') ?? ''));
+      case 'actor':
+        return runProcess(at, () => observeActor(at, query.get('type') ?? '', query.get('key') ?? ''));
       case 'trees':
         return this.#fresh.get('trees', () => this.#trees(), 1);
       case 'processes':

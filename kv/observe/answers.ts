@@ -192,6 +192,29 @@ export interface WorkAnswer {
   readonly schedules: Listed<ObservedSchedule>;
 }
 
+export interface ObservedActor {
+  readonly type: string;
+  readonly key: string;
+  /** Null while the actor sleeps. */
+  readonly node: string | null;
+  /** The committed state. Null if it is the initial one, or too large for a list. */
+  readonly state: string | null;
+  /** 0 for the initial state. */
+  readonly stateBytes: number;
+  /** The earliest timers come first. */
+  readonly timers: Listed<{
+    readonly name: string;
+    readonly method: string;
+    readonly dueAtMs: number;
+    readonly failures: number;
+  }>;
+}
+
+export interface ActorsAnswer extends Listed<ObservedActor> {
+  /** These types may have more actors than were read, and `total` does not count those. */
+  readonly partialTypes: readonly string[];
+}
+
 export interface KeysAnswer {
   readonly bucket: string;
   readonly problem: string | null;

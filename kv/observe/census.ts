@@ -100,12 +100,13 @@ function withoutAlike(all: readonly Resident[]): ObservedProcess[] {
   const places = new Map<string, number>();
   for (const one of all) {
     const row = rowOf(one, bytesOf(one));
-    const place = row.mailbox > 0 || row.name !== null ? undefined : places.get(row.runs);
+    const isAlike = row.mailbox === 0 && innerOf(one).registeredName === undefined;
+    const place = isAlike ? places.get(row.runs) : undefined;
     const known = place === undefined ? undefined : rows[place];
     if (place !== undefined && known !== undefined)
-      rows[place] = { ...known, bytes: known.bytes + row.bytes, alike: known.alike + 1 };
+      rows[place] = { ...known, name: null, bytes: known.bytes + row.bytes, alike: known.alike + 1 };
     else {
-      if (row.mailbox === 0 && row.name === null) places.set(row.runs, rows.length);
+      if (isAlike) places.set(row.runs, rows.length);
       rows.push(row);
     }
   }
@@ -129,7 +130,8 @@ function wantedBy(census: Census): (process: Resident) => boolean {
   }
 }
 
-const nameOf = (process: Resident): string | null => innerOf(process).registeredName?.name ?? null;
+const nameOf = (process: Resident): string | null =>
+  innerOf(process).registeredName?.name ?? process.server?.label ?? null;
 const runsOf = ({ server, start }: Resident): string => server?.name ?? (start.name === '' ? 'anonymous' : start.name);
 
 function bytesOf(process: Resident): number {

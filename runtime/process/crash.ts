@@ -10,17 +10,19 @@ import type { ProcessInfo } from './self.ts';
 export interface ServerFace {
   /** The class. */
   readonly name: string;
+  /** Tells the process from others of its class, if it has no registered name. */
+  readonly label?: string;
   readonly kind: 'server' | 'supervisor';
   /** Who started it with a link; else itself. */
   readonly parent: Pid;
   /** Of a supervisor, with those that it starts or ends just now. */
   readonly children: readonly Pid[];
   readonly state: unknown;
-  readonly lastMessage: unknown;
+  readonly lastMessage?: unknown;
   /** The asynchronous callback that is handling `lastMessage`, or null. */
   readonly pendingCallback?: Promise<void> | null;
   /** It ends by its own doing with a reason that was not meant. */
-  readonly isFailing: boolean;
+  readonly isFailing?: boolean;
   /** Called however it ends, while it has its links. */
   beforeEnd?: () => void;
 }

@@ -11,6 +11,7 @@ import { coordinationError } from '../error-messages.ts';
 import type { LockHold } from '../locks/hold.ts';
 import { log } from '../log-messages.ts';
 import { toSentError } from '../service/messages.ts';
+import { ActivationFace } from './inspection.ts';
 import { ActorInstance, type Invocation } from './instance.ts';
 import { failed, hasReturned, labelOf, PID, returned, valueOf, WAKE } from './messages.ts';
 import type { ActorAnswer, ActorCall, Outcome } from './messages.ts';
@@ -66,6 +67,10 @@ export class Activation {
     this.#self.onEnd = () => this.#onEnd();
   }
 
+  get pid(): Pid {
+    return this.#self.pid;
+  }
+
   enqueue(call: ActorCall): void {
     const refusal = this.#refusalOf(call);
     if (refusal !== null) return this.#host.reply(call, { kind: 'refused', error: toSentError(refusal) });
@@ -110,6 +115,7 @@ export class Activation {
     const { definition } = this.#host;
     this.#record = claimed;
     this.#instance = new ActorInstance(self, definition, this.#key, claimed);
+    innerOf(self).becomeServer(new ActivationFace(this.#host, this.#instance));
     while (self.alive) {
       const job = this.#nextJob();
       if (job !== undefined) {

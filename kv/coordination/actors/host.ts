@@ -13,6 +13,7 @@ import { ignoreStoreError } from '../retry.ts';
 import { SHARED } from '../service/queue.ts';
 import { Activation, type ActivationHost } from './activation.ts';
 import type { Caller } from './caller.ts';
+import { answerAsSupervisor, hostFace } from './inspection.ts';
 import type { Members } from './members.ts';
 import { isActorCall, WAKE, type ActorAnswer, type ActorCall, type ActorReply } from './messages.ts';
 import type { Definition } from './options.ts';
@@ -87,12 +88,14 @@ class Host implements ActivationHost {
     const hold = await this.#join().catch((error: unknown) => (asStoreError(error), null));
     if (hold === null || !self.alive) return;
     this.hold = hold;
+    innerOf(self).becomeServer(hostFace(self, this.type, this.#activations));
     this.members.listeners.add(this.#onMembersChanged);
     this.members.read().catch(ignoreStoreError);
     void this.wakeups.keepListing();
     while (!this.#isStopping || this.#activations.size > 0) {
       const message = await self.receive();
       if (isActorCall(message)) this.#onCall(message);
+      else answerAsSupervisor(self, message, this.#activations);
     }
   }
 

@@ -74,6 +74,10 @@ export class ActorInstance implements ActorContext {
     return this.#current('callId').callId;
   }
 
+  get state(): unknown {
+    return this.#object?.state;
+  }
+
   get runningCallId(): string | undefined {
     return this.#transaction?.callId;
   }

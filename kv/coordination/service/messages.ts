@@ -73,7 +73,7 @@ export type ServiceCall =
       readonly expected: number;
       readonly value: unknown;
     }
-  | { readonly kind: 'list'; readonly prefix: RegisterKey }
+  | { readonly kind: 'list'; readonly prefix: RegisterKey; readonly limit?: number }
   | { readonly kind: 'queue'; readonly key: RegisterKey }
   | { readonly kind: 'queues'; readonly prefix: RegisterKey }
   /** The id of the node's lease, or null. */
@@ -135,7 +135,7 @@ export const isServiceCast: Shape = union({
 export const isServiceCall: Shape = union({
   read: { key: isText, options: isOptions },
   swap: { key: isText, options: isOptions, expected: isCount },
-  list: { prefix: isText },
+  list: { prefix: isText, limit: optional(isCount) },
   queue: { key: isText },
   queues: { prefix: isText },
   lease: {},

@@ -273,7 +273,7 @@ export class LockServer
           call.options,
         );
       case 'list':
-        return this.#list(call.prefix);
+        return this.#list(call.prefix, call.limit);
       case 'queue':
         return this.#liveQueue(call.key, await registers.read(call.key));
       case 'queues':
@@ -286,9 +286,9 @@ export class LockServer
     }
   }
 
-  async #list(prefix: RegisterKey): Promise<ServiceReplies['list']> {
+  async #list(prefix: RegisterKey, limit = Infinity): Promise<ServiceReplies['list']> {
     const all = [];
-    for await (const found of this.#registers.list(prefix)) all.push(found);
+    for await (const found of this.#registers.list(prefix)) if (all.push(found) >= limit) break;
     return all;
   }
 

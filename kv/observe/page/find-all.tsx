@@ -1,7 +1,7 @@
-/** One field that finds keys, locks, singletons, schedules, processes and nodes by a part of their name. */
+/** One field that finds keys, locks, actors, singletons, schedules, processes and nodes by a part of their name. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { KeysAnswer, ProcessesAnswer, WorkAnswer } from '../answers.ts';
+import type { ActorsAnswer, KeysAnswer, ProcessesAnswer, WorkAnswer } from '../answers.ts';
 import { get } from './poll.ts';
 import { linkTo, type View } from './route.ts';
 import { useSeen } from './seen.ts';
@@ -78,8 +78,9 @@ export function FindAll(): JSX.Element {
 async function findAll(text: string, signal: AbortSignal): Promise<readonly Found[]> {
   const find = new URLSearchParams({ find: text }).toString();
   const ask = <T,>(path: string): Promise<T | null> => get<T>(`${path}?${find}`, signal).catch(() => null);
-  const [work, keys, processes] = await Promise.all([
+  const [work, actors, keys, processes] = await Promise.all([
     ask<WorkAnswer>('work'),
+    ask<ActorsAnswer>('actors'),
     ask<KeysAnswer>('keys'),
     ask<ProcessesAnswer>('processes'),
   ]);
@@ -87,6 +88,9 @@ async function findAll(text: string, signal: AbortSignal): Promise<readonly Foun
     all.slice(0, EACH_MAX).map(({ name }) => ({ what, name, to: linkTo(view, { find: name }) }));
   return [
     ...named('lock', 'locks', work?.locks.shown),
+    ...(actors?.shown ?? [])
+      .slice(0, EACH_MAX)
+      .map(({ type, key }) => ({ what: type, name: key, to: linkTo('actors', { type, key }) })),
     ...named('singleton', 'singletons', work?.singletons.shown),
     ...named('leader', 'singletons', work?.leaders.shown),
     ...named('schedule', 'schedules', work?.schedules.shown),

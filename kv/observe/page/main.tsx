@@ -1,4 +1,4 @@
-/** The observer page: the frame around its eight views. */
+/** The dashboard: the frame around its views. */
 import { render, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { ClusterAnswer, WorkAnswer } from '../answers.ts';
@@ -9,6 +9,7 @@ import { Pill } from './parts.tsx';
 import { usePolled } from './poll.ts';
 import { linkTo, useRoute, VIEWS, type Route, type View } from './route.ts';
 import { SeenProvider, type Seen } from './seen.ts';
+import { ActorsView } from './views/actors.tsx';
 import { ClusterView } from './views/cluster.tsx';
 import { LocksView } from './views/locks.tsx';
 import { ProcessesView } from './views/processes.tsx';
@@ -22,6 +23,7 @@ const SHOWN: Readonly<Record<View, () => JSX.Element>> = {
   cluster: ClusterView,
   store: StoreView,
   locks: LocksView,
+  actors: ActorsView,
   singletons: SingletonsView,
   schedules: SchedulesView,
   supervision: SupervisionView,
@@ -169,6 +171,7 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
   const figures = cluster.nodes.flatMap(({ figures: own }) => own ?? []);
   switch (view) {
     case 'cluster':
+    case 'actors':
     case 'wire':
       return [null, 0];
     case 'store': {
@@ -200,13 +203,13 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
   }
 }
 
-/** 1 to 8 go to the views, / to the field that finds everything. */
+/** 1 to 9 go to the views, / to the field that finds everything. */
 function useKeys(): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       const isTyping = (event.target as Element).matches('input, select, textarea');
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-      const view = /^[1-8]$/.test(event.key) ? VIEWS[Number(event.key) - 1] : undefined;
+      const view = /^[1-9]$/.test(event.key) ? VIEWS[Number(event.key) - 1] : undefined;
       if (view !== undefined) location.hash = linkTo(view[0]);
       if (event.key !== '/') return;
       event.preventDefault();

@@ -5,6 +5,7 @@ export const VIEWS = [
   ['cluster', 'Cluster'],
   ['store', 'Store'],
   ['locks', 'Locks'],
+  ['actors', 'Actors'],
   ['singletons', 'Singletons'],
   ['schedules', 'Schedules'],
   ['supervision', 'Supervision'],

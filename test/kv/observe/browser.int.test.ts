@@ -42,7 +42,7 @@ const isWide = (page: Page): Promise<boolean> =>
   page.evaluate('document.documentElement.scrollWidth > document.documentElement.clientWidth');
 
 test(
-  'all eight views, light and dark, on a screen and on a phone; by keyboard; while a node dies',
+  'all nine views, light and dark, on a screen and on a phone; by keyboard; while a node dies',
   { skip },
   async (t) => {
     const { nodes, url } = await openShop(t);
@@ -98,6 +98,14 @@ test(
       await page.getByRole('heading', { name: 'session/anna' }).waitFor();
       await page.locator('main').getByText('is gone').waitFor();
       assert.equal(await page.locator('.held').last().locator('li').count(), 3);
+    });
+
+    await t.test('an actor is found by its key, with its state and timers', async () => {
+      await page.locator('#find-all').fill('bert');
+      await page.locator('.found').getByRole('link', { name: 'cart bert' }).click();
+      const card = page.getByRole('region', { name: 'cart("bert")' });
+      await card.getByText('{ items: ["tea"] }').waitFor();
+      await card.getByText(/^clear\(\) in /).waitFor();
     });
 
     await t.test('a schedule is run from the page, and a crash is in its tree', async () => {

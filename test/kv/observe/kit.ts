@@ -12,6 +12,7 @@ export const VIEWS: readonly Shown[] = [
   { view: 'cluster', title: 'Cluster', shows: ['Who reaches whom', 'Operations', 'What happened'] },
   { view: 'store', title: 'Store', shows: ['PaxosKV', 'session/anna'] },
   { view: 'locks', title: 'Locks', shows: ['invoices', 'migrate/2026'] },
+  { view: 'actors', title: 'Actors', shows: ['anna', 'abandon'] },
   { view: 'singletons', title: 'Singletons', shows: ['room/lobby', 'dispatcher', 'the last deploy'] },
   { view: 'schedules', title: 'Schedules', shows: ['charge cards', 'every day at 06:00 Europe/Berlin'] },
   { view: 'supervision', title: 'Supervision', shows: ['billing', 'and 57 more'] },

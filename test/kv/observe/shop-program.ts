@@ -2,7 +2,18 @@
  * A node of a small shop, for the tests of the observer page: started by `child_process.fork` with its options as JSON.
  * It has something for each view, and does what it is told over IPC.
  */
-import { cron, kv, leader, PaxosKV, Paxtor, startQuorate, withLock, type QuorateOptions } from '../../../kv/index.ts';
+import {
+  Actor,
+  actors,
+  cron,
+  kv,
+  leader,
+  PaxosKV,
+  Paxtor,
+  startQuorate,
+  withLock,
+  type QuorateOptions,
+} from '../../../kv/index.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor, type Call } from '../../../supervisors/index.ts';
 
 interface Command {
@@ -33,6 +44,20 @@ class Room extends GenServer<string, Call<unknown, string>, never, never, string
 
 class Rooms extends DynamicSupervisor {}
 
+class Cart extends Actor {
+  state = { items: [] as string[] };
+
+  add(item: string): void {
+    this.after('abandon', 3_600_000, 'clear');
+    this.state.items.push(item);
+  }
+
+  clear(): void {
+    this.destroy();
+  }
+}
+
+const carts = actors('cart', Cart);
 const options = JSON.parse(process.argv[2] ?? '{}') as QuorateOptions;
 const quorate = await startQuorate(options);
 const wait = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms));
@@ -56,6 +81,7 @@ async function openShop(number: number): Promise<void> {
     await PaxosKV.put('session/anna', { user: 'anna', cart: ['apple', 'pear'] }, { node: quorate.node.nodeAtom });
     await PaxosKV.put('offer/today', '2 for 1', { until: PaxosKV.now() + 3_600_000 });
     await kv.set('stock/apple', 48);
+    for (const customer of ['anna', 'bert']) await carts.get(customer).add('tea');
   }
   void work();
 }
