@@ -131,7 +131,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     'a member that is asked for one of many keys that have ended together says so',
     'restarts',
     60,
-    ['bucket/acceptor/mass-ends', 'observe(this.#core, key, [bind.life], []);', ''],
+    ['bucket/acceptor/mass-ends', 'observe(this.#core, key, bind.life, []);', ''],
   ),
   control('anybody-answers', 'only a member that was asked can answer a proposer', 'forging', 20, [
     'bucket/proposer/proposer-engine',
