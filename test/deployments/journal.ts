@@ -26,9 +26,13 @@ export class Journal {
     writeFileSync(this.environment.TESTS_JOURNAL, '');
   }
 
-  entries(kind?: JournalEntry['kind']): JournalEntry[] {
+  read<Entry>(): Entry[] {
     const lines = readFileSync(this.environment.TESTS_JOURNAL, 'utf8').split('\n').slice(0, -1);
-    return lines.map((line) => JSON.parse(line) as JournalEntry).filter((entry) => (kind ?? entry.kind) === entry.kind);
+    return lines.map((line) => JSON.parse(line) as Entry);
+  }
+
+  entries(kind?: JournalEntry['kind']): JournalEntry[] {
+    return this.read<JournalEntry>().filter((entry) => (kind ?? entry.kind) === entry.kind);
   }
 
   /** Waits until a current tick has run, and each of the instances has incremented and has called the singleton. */
