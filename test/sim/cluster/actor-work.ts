@@ -122,9 +122,13 @@ export class ActorWork {
     this.#planned += 1;
     this.#world.clockwork.after(atMs, () => {
       this.#planned -= 1;
-      const { life, quorate, isStopping } = this.#world.sites[place] as Site;
-      const instance = life && this.#instances.get(life);
-      if (instance && !life.isFrozen && !isStopping) quorate?.node.spawn(() => this.#call(instance, call, options));
+      const site = this.#world.sites[place] as Site;
+      const instance = site.life && this.#instances.get(site.life);
+      // A paused node makes the call as soon as it resumes, when it may not know yet that its lease has expired.
+      instance?.life.do(
+        '',
+        () => site.isStopping || site.quorate?.node.spawn(() => this.#call(instance, call, options)),
+      );
     });
   }
 

@@ -58,13 +58,16 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     20,
     ['storage/replica', 'await withTimeout(saving,', 'await withTimeout(Promise.resolve(),'],
   ),
-  control(
-    'ignores-accepted',
-    '8.2: a proposer finishes the configuration that a member has accepted',
-    'bootstrap',
-    60,
-    ['membership/vote', 'highest.accepted ?? ', ''],
-  ),
+  {
+    seedFrom: 151,
+    ...control(
+      'ignores-accepted',
+      '8.2: a proposer finishes the configuration that a member has accepted',
+      'bootstrap',
+      60,
+      ['membership/vote', 'highest.accepted ?? ', ''],
+    ),
+  },
   control(
     'lost-member-votes',
     '7.7: a member that has lost its tables does not vote in that epoch again',

@@ -137,7 +137,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('full-disks', 'disks fill up and syncs fail, while nodes crash and votes change hands', {
     ...UNDER_LOAD,
     surplus: [0, 1],
-    faults: { fullDisk: [1, 6], failSyncs: [0, 4], crash: [0, 3], blackout: [0, 1], replace: [0, 2], break: [0, 2] },
+    faults: { fullDisk: [1, 6], failSyncs: [0, 12], crash: [0, 3], blackout: [0, 2], replace: [0, 2], break: [0, 2] },
   }),
   scenario('slow-disks', 'disks take a second per write, or hang and then write what has timed out', {
     ...UNDER_LOAD,
@@ -355,7 +355,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('actors/postgres', 'actors in Postgres mode, while connections and nodes fail', {
     ...ON_POSTGRES,
     ...ACTORS,
-    faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
+    faults: { ...ON_POSTGRES.faults, skew: [0, 0], sleep: [0, 4], blackout: [0, 1] },
   }),
   scenario('everything', 'all kinds of faults and operations at once', {
     ...UNDER_LOAD,
