@@ -18,7 +18,7 @@ class Show extends Actor {
 
   confirm(seat: string, customer: string): void {
     if (this.state.held.get(seat) !== customer) throw new Error(`${customer} does not hold seat ${seat}`);
-    this.cancel(seat);
+    this.cancelTimer(seat);
     this.state.held.delete(seat);
     this.state.sold.set(seat, customer);
   }

@@ -83,7 +83,7 @@ export abstract class Actor {
   }
 
   /** Cancels a timer, and returns whether it was set. */
-  protected cancel(name: string): boolean {
+  protected cancelTimer(name: string): boolean {
     return this.#context.cancelTimer(name);
   }
 

@@ -113,7 +113,7 @@ export class ActorInstance implements ActorContext {
   }
 
   cancelTimer(name: string): boolean {
-    const transaction = this.#current('cancel');
+    const transaction = this.#current('cancelTimer');
     const isSet = transaction.timers.some((timer) => timer.name === name);
     if (isSet) transaction.timers = transaction.timers.filter((timer) => timer.name !== name);
     return isSet;
