@@ -30,6 +30,8 @@ const RESTART_MS = 200;
 const REBALANCE_MAX = 200;
 const REBALANCE_MS = 1000;
 
+const hostsAt: WeakMap<Scheduler, Set<Host>> = new WeakMap();
+
 /** The function of a process that starts a new host whenever the previous one has exited. */
 export async function superviseHost(self: Self, local: LocalType): Promise<void> {
   markInternal(self);
@@ -51,6 +53,8 @@ class Host implements ActivationHost {
   hold!: LockHold;
   readonly #local: LocalType;
   readonly #activations = new Map<string, Activation>();
+  /** The hosts of all types on this thread. They stop together, because a call that is finishing may need any type. */
+  readonly #group: Set<Host>;
   /** Aborts when the host starts to shut down, or exits. */
   readonly #serving = new AbortController();
   #isRebalancing = false;
@@ -64,6 +68,8 @@ class Host implements ActivationHost {
     this.process = at.find(self.pid) as Resident;
     this.members = caller.members;
     this.#local = local;
+    this.#group = hostsAt.get(at) ?? new Set();
+    hostsAt.set(at, this.#group.add(this));
     this.wakeups = new Wakeups({
       at,
       type,
@@ -92,7 +98,7 @@ class Host implements ActivationHost {
     this.members.listeners.add(this.#onMembersChanged);
     this.members.read().catch(ignoreStoreError);
     void this.wakeups.keepListing();
-    while (!this.#isStopping || this.#activations.size > 0) {
+    while (!this.#isStopping || [...this.#group].some((host) => host.#activations.size > 0)) {
       const message = await self.receive();
       if (isActorCall(message)) this.#onCall(message);
       else answerAsSupervisor(self, message, this.#activations);
@@ -109,6 +115,8 @@ class Host implements ActivationHost {
 
   onEnded(key: string): void {
     this.#activations.delete(key);
+    if (!this.#isStopping || this.#activations.size > 0) return;
+    for (const { pid } of this.#group) this.at.send(pid, pid, null);
   }
 
   get #isStopping(): boolean {
@@ -165,6 +173,7 @@ class Host implements ActivationHost {
 
   #onExit(): void {
     this.#serving.abort();
+    this.#group.delete(this);
     this.members.listeners.delete(this.#onMembersChanged);
     for (const activation of this.#activations.values()) activation.end(Exit.shutdown);
   }
