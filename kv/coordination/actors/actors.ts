@@ -25,7 +25,7 @@ import { Caller } from './caller.ts';
 import { superviseHost, type LocalType } from './host.ts';
 import { currentPath } from './instance.ts';
 import { labelOf, PID } from './messages.ts';
-import { assertArgument, assertCallOptions, assertSignalOption, define } from './options.ts';
+import { assertArgument, assertCallOptions, assertSignalOption, CALL_MS_MAX, define } from './options.ts';
 import type { ActorCallOptions, ActorsOptions, Definition } from './options.ts';
 import { actorKey, actorPrefix, exists, type StoredActor } from './record.ts';
 import { watchState } from './watch.ts';
@@ -153,6 +153,9 @@ function call(
   try {
     const at = presentScheduler();
     if (!isServiceExpected(at)) throw noServiceError(at);
+    // When the actor forgets this key, it refuses all keys that were first sent before it.
+    const isPast = firstSentAt === undefined || firstSentAt <= at.env.systemTime() + CALL_MS_MAX;
+    assertArgument(definition.type, 'firstSentAt', isPast, 'a past time in milliseconds since 1970');
     const encoded = encodeValue(args, 'args');
     const path = currentPath();
     const request = {
