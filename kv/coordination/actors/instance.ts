@@ -1,5 +1,6 @@
 /** The object of the application's class in one activation. It runs each method as a transaction on the record. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { createHash } from 'node:crypto';
 import { innerOf, isPlain, isSendable, isThenable, type Resident } from '../../../runtime/internal.ts';
 import { asStoreError } from '../../errors.ts';
 import { accepted, decodeValue, encodeValue } from '../../key.ts';
@@ -70,8 +71,9 @@ export class ActorInstance implements ActorContext {
     return this.#self.signal;
   }
 
+  /** The digest fits into an HTTP header, and does not reveal the key to other services. */
   get callId(): string {
-    return this.#current('callId').callId;
+    return createHash('sha256').update(this.#current('callId').callId).digest('base64url');
   }
 
   get state(): unknown {
@@ -85,16 +87,18 @@ export class ActorInstance implements ActorContext {
   /** Never throws. The result is a promise only if the application's code is asynchronous. */
   invoke<T>(invocation: Invocation, finish: Finish<T>): T | Promise<T> {
     const { type, methods } = this.#definition;
-    const { method } = invocation;
+    const { method, timer } = invocation;
     if (!methods.has(method)) {
       const fields = { actor: labelOf(type, this.key), method, node: this.#self.node };
       return finish(failed(coordinationError('actor_method_missing', 'not-applied', fields)));
     }
     if (this.#object !== null) return this.#transact(invocation, finish);
     return this.#activate(invocation, (outcome) => {
-      if (hasReturned(outcome) && this.#self.alive) return this.#transact(invocation, finish);
-      this.#object = null;
-      return finish(outcome);
+      const isActive = hasReturned(outcome) && this.#self.alive;
+      if (!isActive) this.#object = null;
+      // `onActivate` may have cancelled or replaced the timer that woke the actor.
+      const isObsolete = timer !== undefined && !this.#record.timers.includes(timer);
+      return isActive && !isObsolete ? this.#transact(invocation, finish) : finish(outcome);
     }) as T | Promise<T>;
   }
 
@@ -103,7 +107,8 @@ export class ActorInstance implements ActorContext {
     assertArgument('after', 'name', typeof name === 'string', 'a string');
     assertArgument('after', 'delayMs', Number.isFinite(delayMs), 'a finite number of milliseconds');
     assertArgument('after', 'method', this.#definition.methods.has(method), 'the name of a method of the actor');
-    const dueMs = Math.ceil(innerOf(this.#self).scheduler.env.systemTime() + Math.max(0, delayMs));
+    // The time is part of the call id, so it must differ from that of a timer which is setting itself again.
+    const dueMs = Math.ceil(innerOf(this.#self).scheduler.env.systemTime() + Math.max(1, delayMs));
     const encoded = accepted('after', encodeValue(args, 'args'));
     this.cancelTimer(name);
     transaction.timers = [

@@ -1,6 +1,6 @@
 /** The messages between the caller and the host of an actor. */
 import { isPid, type Pid } from '../../../runtime/index.ts';
-import { describeValue, messageOf } from '../../../runtime/internal.ts';
+import { messageOf } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
 import { accepted, decodeValue, encodeValue } from '../../key.ts';
 import { fromSentError, toSentError, type SentError } from '../service/messages.ts';
@@ -63,7 +63,7 @@ export function isActorCall(message: unknown): message is ActorCall {
 }
 
 export function labelOf(type: string, key: string, method?: string): string {
-  return `${type}(${describeValue(key)})${method === undefined ? '' : `.${method}`}`;
+  return `${type}(${JSON.stringify(key)})${method === undefined ? '' : `.${method}`}`;
 }
 
 /** How a call ended. It is encoded at once, because the next call may change the objects that it refers to. */
