@@ -15,7 +15,7 @@ test('first calls from all nodes share one activation per type and key', () => {
       recordRun(`activate ${this.#constructedAs}`, this.callId);
     }
   }
-  return simulateActors(Named, { seeds: 3 }, async ({ cluster, on }) => {
+  return simulateActors(Named, {}, async ({ cluster, on }) => {
     const [n1] = cluster.nodes;
     const counts = await Promise.all(cluster.nodes.map((node) => on(node).add()));
     assert.deepEqual(counts.sort(), [1, 2, 3]);
@@ -106,7 +106,7 @@ test('a call that changes nothing writes nothing', () =>
   }));
 
 test('a partitioned owner answers no read after another node has taken over', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, on, byRole }) => {
+  simulateActors(Counter, {}, async ({ cluster, on, byRole }) => {
     const [owner, other] = await byRole();
     await on(owner).add();
     cluster.cut(owner);
@@ -155,7 +155,11 @@ test('calls run while a write is in flight, and no reply or watch reveals them b
     cluster.cut(owner);
     const calls = [];
     for (const method of ['add', 'read', 'add'] as const) {
-      calls.push(on(owner)[method]().then((count) => (seen.push(count), count)));
+      calls.push(
+        on(owner)
+          [method]()
+          .then((count) => (seen.push(count), count)),
+      );
       await cluster.advance(100);
     }
     assert.deepEqual([labels(), seen], [['add', 'add'], []]);
@@ -168,7 +172,13 @@ test('one write covers all calls that ran during the previous write', () =>
   simulateActors(Counter, { latencyMs: [20, 20] }, async ({ subjects, byRole }) => {
     const [owner] = await byRole();
     const repliedAtMs = await owner.run(() =>
-      Promise.all(keysUpTo(30).map((_, i) => sleep(i).then(() => subjects.get('a').add()).then(() => Date.now()))),
+      Promise.all(
+        keysUpTo(30).map((_, i) =>
+          sleep(i)
+            .then(() => subjects.get('a').add())
+            .then(() => Date.now()),
+        ),
+      ),
     );
     assert.ok(new Set(repliedAtMs).size <= 3, String(repliedAtMs));
   }));

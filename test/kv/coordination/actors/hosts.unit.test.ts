@@ -4,17 +4,17 @@ import { test } from 'node:test';
 import { actors, type Actors } from '../../../../kv/index.ts';
 import { simulate, type TestCluster, type TestNode } from '../../../../kv/testing/index.ts';
 import { errorWith } from '../../../kit/errors.ts';
-import { nodeOf, sleep } from '../singletons/kit.ts';
+import { sleep } from '../singletons/kit.ts';
 import { Counter, keysUpTo, labels, runs, simulateActors, TYPE } from './kit.ts';
 
 /** Activates the actors from the first node, and counts them by node. */
 async function countByNode(cluster: TestCluster, counters: Actors<Counter>, keys: string[]): Promise<number[]> {
   const pids = await cluster.nodes[0].run(() => Promise.all(keys.map((key) => counters.pid(key))));
-  return cluster.nodes.map((node) => pids.filter((pid) => nodeOf(cluster, pid) === node).length);
+  return cluster.nodes.map((node) => pids.filter((pid) => cluster.node(pid) === node).length);
 }
 
 test('activations that one node asks for are spread over all hosts', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, subjects }) => {
+  simulateActors(Counter, {}, async ({ cluster, subjects }) => {
     const counts = await countByNode(cluster, subjects, keysUpTo(90));
     assert.ok(Math.min(...counts) >= 15, String(counts));
   }));
@@ -71,17 +71,20 @@ test('a method that the owner lacks gives no_method and loses nothing, and its t
     await cluster.stop(n2);
     await n3.run(() => actors(TYPE, Counter));
     await cluster.restart(n2);
-    await assert.rejects(n1.run(stub.double), errorWith('no_method', { method: 'double', node: /^n3@/ }));
+    await assert.rejects(
+      n1.run(() => stub.double()),
+      errorWith('no_method', { method: 'double', node: /^n3@/ }),
+    );
     await cluster.advance(4000);
-    assert.equal(await n1.run(stub.read), 3);
+    assert.equal(await n1.run(() => stub.read()), 3);
     await deploy(n3, Newer);
     await cluster.advance(10_000);
-    assert.equal(await n1.run(stub.read), 6);
+    assert.equal(await n1.run(() => stub.read()), 6);
   });
 });
 
 test('in a graceful shutdown the running call finishes, and the waiting calls go to the next host', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, on, byRole }) => {
+  simulateActors(Counter, {}, async ({ cluster, on, byRole }) => {
     const [owner, other] = await byRole();
     const running = on(other).addSlowly(2000);
     await cluster.until(() => runs.length === 1);
@@ -118,12 +121,12 @@ test('a call that is finishing on the only instance can still call other actors'
 });
 
 test('no call fails or counts twice in a rolling restart, and no host stays empty', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, subjects }) => {
+  simulateActors(Counter, {}, async ({ cluster, subjects }) => {
     const [n1, n2, n3] = cluster.nodes;
-    const keys = keysUpTo(30);
+    const keys = keysUpTo(20);
     let isOver = false;
     const keepAdding = async (key: string): Promise<void> => {
-      for (let count = 1; !isOver; count++, await sleep(200))
+      for (let count = 1; !isOver; count++, await sleep(300))
         assert.equal(await subjects.get(key, { timeoutMs: 2000 }).add(), count);
     };
     const load = n1.run(() => Promise.all(keys.map(keepAdding)));

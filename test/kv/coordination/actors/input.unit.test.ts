@@ -75,7 +75,7 @@ const VALUES = {
   instance: new URL('http://localhost'),
   large: 'x'.repeat(257 * 1024),
   huge: 'x'.repeat(5 * 1024 * 1024),
-  binary: Buffer.alloc(255 * 1024, 0xff),
+  binary: new Uint8Array(255 * 1024).fill(0xff),
   rich: { date: new Date(5), map: new Map([[1, new Set(['a'])]]), big: 2n ** 70n, missing: undefined },
 };
 
@@ -91,7 +91,11 @@ test('a stub has the public methods of the class, with their argument and result
   simulateActors(Order, { nodes: 1 }, ({ cluster, subjects }) =>
     cluster.nodes[0].run(async () => {
       const stub = await Promise.resolve(subjects.get('a'));
-      const results: [Promise<number>, Promise<number>, Promise<string>] = [stub.add(2), stub.addSlowly(1), stub.cancel({ code: 7 })];
+      const results: [Promise<number>, Promise<number>, Promise<string>] = [
+        stub.add(2),
+        stub.addSlowly(1),
+        stub.cancel({ code: 7 }),
+      ];
       assert.deepEqual(await Promise.all(results), [20, 21, 'cancelled 7']);
       const names = { add: 1, addSlowly: 1, cancel: 1, read: 1, remove: 1, schedule: 1 };
       assert.deepEqual(Object.keys(stub).sort(), Object.keys(names satisfies Record<keyof ActorStub<Order>, number>));
@@ -111,7 +115,8 @@ test('a remote caller cannot reach the constructor, the helpers, the hook or the
     await n1.run(async (self) => {
       const caller = new Caller(innerOf(self).scheduler, TYPE);
       const args = accepted('test', encodeValue([]));
-      for (const method of targets) await assert.rejects(caller.call({ key: 'a', method, args }, 1000), { code: 'no_method' });
+      for (const method of targets)
+        await assert.rejects(caller.call({ key: 'a', method, args }, 1000), { code: 'no_method' });
       assert.equal(await caller.call({ key: 'a', method: 'read', args }, 1000), 10);
     });
   }));
@@ -120,7 +125,8 @@ test('what cannot be stored fails the call with the path of the field, and leave
   simulateActors(Box, { nodes: 1 }, async ({ cluster, on }) => {
     const box = on(cluster.nodes[0]);
     await assert.rejects(box.put('function'), invalidAt('state.inner.value[1]'));
-    for (const name of ['instance', 'large', 'huge'] as const) await assert.rejects(box.put(name), invalidAt('state.inner.value'));
+    for (const name of ['instance', 'large', 'huge'] as const)
+      await assert.rejects(box.put(name), invalidAt('state.inner.value'));
     await assert.rejects(box.setLargeTimer(), invalidAt('timers'));
     await assert.rejects(box.putAndReturnFunction(), invalidAt('result.callback'));
     await assert.rejects(box.echo(Symbol('local')), invalidAt('args[0]'));
@@ -130,7 +136,8 @@ test('what cannot be stored fails the call with the path of the field, and leave
 test('dates, maps and the largest state with the largest results survive a sleep', () =>
   simulateActors(Box, { nodes: 1, actors: { idleMs: 500 } }, async ({ cluster, subjects, on }) => {
     const [n1] = cluster.nodes;
-    const echo = (idempotencyKey: string): Promise<unknown> => subjects.get('binary', { idempotencyKey }).echo(Buffer.alloc(1000, 0xff));
+    const echo = (idempotencyKey: string): Promise<unknown> =>
+      subjects.get('binary', { idempotencyKey }).echo(Buffer.alloc(1000, 0xff));
     for (const name of ['rich', 'binary'] as const) await on(n1, name).put(name);
     await n1.run(() => Promise.all(keysUpTo(300).map(echo)));
     await cluster.advance(2000);
@@ -160,13 +167,13 @@ test('an invalid type, class, key or option is named in the error', () =>
       const cases: Record<string, () => Actors<Actor> | object> = {
         type: () => actors('', Counter),
         Class: () => actors(TYPE, Map as unknown as ActorClass),
-        idleMs: () => actors(TYPE, Counter, { idleMs: 0 }),
+        'options.idleMs': () => actors(TYPE, Counter, { idleMs: 0 }),
         // @ts-expect-error: the option is unknown
-        idle: () => actors(TYPE, Counter, { idle: 1 }),
+        'options.idle': () => actors(TYPE, Counter, { idle: 1 }),
         // @ts-expect-error: a key is a string
         key: () => subjects.get(7),
-        timeoutMs: () => subjects.get('a', { timeoutMs: Infinity }),
-        firstSentAt: () => subjects.get('a', { firstSentAt: 1 }),
+        'options.timeoutMs': () => subjects.get('a', { timeoutMs: Infinity }),
+        'options.firstSentAt': () => subjects.get('a', { firstSentAt: 1 }),
       };
       for (const [path, attempt] of Object.entries(cases)) assert.throws(attempt, invalidAt(path));
       assert.throws(() => new Counter(), errorWith('invalid_value', { condition: 'actor_constructed' }));

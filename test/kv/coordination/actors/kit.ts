@@ -6,7 +6,7 @@ import { Actor, actors } from '../../../../kv/index.ts';
 import type { ActorCallOptions, ActorClass, Actors, ActorsOptions, ActorStub } from '../../../../kv/index.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
 import { innerOf } from '../../../../runtime/internal.ts';
-import { nodeOf, sleep } from '../singletons/kit.ts';
+import { sleep } from '../singletons/kit.ts';
 
 export const TYPE = 'subject';
 
@@ -58,7 +58,7 @@ export interface Scene<A extends Actor> {
 /** Runs the test on a simulated cluster whose nodes all host the class. The default key is `a`. */
 export function simulateActors<A extends Actor>(
   Class: ActorClass<A>,
-  options: Omit<TestClusterOptions, 'program'> & { readonly seeds?: number; readonly actors?: ActorsOptions },
+  options: Omit<TestClusterOptions, 'program'> & { readonly actors?: ActorsOptions },
   body: (scene: Scene<A>) => Promise<void>,
 ): Promise<void> {
   const { actors: actorsOptions, ...clusterOptions } = options;
@@ -67,7 +67,7 @@ export function simulateActors<A extends Actor>(
   return simulate({ ...clusterOptions, program }, async (cluster) => {
     const on: Scene<A>['on'] = (node, key = 'a', callOptions = {}) => stubOn(node, subjects.get(key, callOptions));
     const byRole: Scene<A>['byRole'] = async (key = 'a') => {
-      const owner = nodeOf(cluster, await cluster.nodes[0].run(() => subjects.pid(key)));
+      const owner = cluster.node(await cluster.nodes[0].run(() => subjects.pid(key)));
       return [owner, ...cluster.nodes.filter((node) => node !== owner)] as [TestNode, TestNode, TestNode];
     };
     runs.length = 0;

@@ -43,10 +43,17 @@ for (const { name, sessions, bytesMax, stepMs } of LOADS)
       if (step % 500 !== 0) continue;
       assert.ok(bytesOf(log, nowMs) < 230 * 1024);
       for (const [earlier, stored] of ran)
-        for (const found of [log.find(earlier), log.findByKey(earlier, nowMs)]) assert.ok(found === null || found === stored);
+        for (const found of [log.find(earlier), log.findByKey(earlier, nowMs)])
+          assert.ok(found === null || found === stored);
     }
-    assert.ok(ran.some(([call]) => log.find(call) === null), 'No result was evicted.');
-    assert.ok(ran.some(([call]) => log.findByKey(call, nowMs) === null), 'No key was evicted.');
+    assert.ok(
+      ran.some(([call]) => log.find(call) === null),
+      'No result was evicted.',
+    );
+    assert.ok(
+      ran.some(([call]) => log.findByKey(call, nowMs) === null),
+      'No key was evicted.',
+    );
     const fresh = callWith({ session: 'new', idempotencyKey: 'new', sentAtMs: nowMs + 1, firstSentAt: nowMs + 1 });
     assert.deepEqual([log.find(fresh), log.findByKey(fresh, nowMs)], [undefined, undefined]);
   });
@@ -56,7 +63,10 @@ test('a caller that awaits its calls occupies one result', () => {
   const calls = Array.from({ length: 100 }, (_, number) => callWith({ number, doneBelow: number }));
   for (const call of calls) log.add(call, `r${call.number}`);
   const stored = new ResultLog(log.toStored(START_MS));
-  assert.deepEqual(calls.map((call) => stored.find(call)), [...Array<null>(99).fill(null), 'r99']);
+  assert.deepEqual(
+    calls.map((call) => stored.find(call)),
+    [...Array<null>(99).fill(null), 'r99'],
+  );
 });
 
 test('an idempotency key is too old after 24 hours, even if the log was deleted', () => {

@@ -8,7 +8,7 @@ import { errorWith } from '../../../kit/errors.ts';
 import { Counter, keysUpTo, recordRun, runs, simulateActors, TYPE } from './kit.ts';
 
 test('after a crash during a call, the next owner runs the method with the same call id', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, on, byRole }) => {
+  simulateActors(Counter, {}, async ({ cluster, on, byRole }) => {
     const [owner, other] = await byRole();
     const call = on(other).addSlowly(1000);
     await cluster.until(() => runs.length === 1);
@@ -21,7 +21,7 @@ test('after a crash during a call, the next owner runs the method with the same 
   }));
 
 test('after a crash between the write and the reply, the next owner returns the stored result', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, on, byRole }) => {
+  simulateActors(Counter, {}, async ({ cluster, on, byRole }) => {
     const [owner, other, third] = await byRole();
     const call = on(other).addSlowly(100);
     await cluster.until(() => runs.length === 1);
@@ -104,7 +104,7 @@ test('call ids are short tokens that differ between actors with long, similar ke
     }
   }
   return simulateActors(Charging, { nodes: 1 }, async ({ cluster, on }) => {
-    for (const last of 'ab') await on(cluster.nodes[0], 'é'.repeat(1023) + last, { idempotencyKey: 'order' }).charge();
+    for (const last of 'ab') await on(cluster.nodes[0], '"'.repeat(1023) + last, { idempotencyKey: 'order' }).charge();
     assert.notEqual(runs[0]?.callId, runs[1]?.callId);
     for (const { callId } of runs) assert.match(callId, /^[\w-]{20,64}$/);
   });

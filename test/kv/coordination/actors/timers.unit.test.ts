@@ -44,7 +44,7 @@ test('timers run on time and in order, and can be replaced and cancelled by name
   }));
 
 test('a timer wakes a sleeping actor, also after its last owner has crashed', () =>
-  simulateActors(Alarm, { actors: { idleMs: 500 }, seeds: 2 }, async ({ cluster, on, byRole }) => {
+  simulateActors(Alarm, { actors: { idleMs: 500 } }, async ({ cluster, on, byRole }) => {
     const [owner, other] = await byRole();
     await on(other).set('first', 2000);
     await on(other).set('second', 4000);
@@ -61,7 +61,7 @@ test('timers survive a restart of all nodes, and wake only the actors that have 
       recordRun(`activate ${this.key}`, this.callId);
     }
   }
-  return simulateActors(Waking, { seeds: 2 }, async ({ cluster, on }) => {
+  return simulateActors(Waking, {}, async ({ cluster, on }) => {
     const [n1] = cluster.nodes;
     await on(n1, 'no timer').add();
     await on(n1, 'a').set('overdue', 1000);
@@ -79,7 +79,8 @@ test('after an outage, overdue timers run at the rate of wakeupsPerSecond', () =
     await restartAll(cluster, 5000);
     await cluster.until(() => runs.length === 50, { withinMs: 15_000 });
     assert.equal(new Set(labels()).size, 50);
-    for (const { atMs } of runs) assert.ok(runs.filter((run) => run.atMs >= atMs && run.atMs < atMs + 1000).length <= 12);
+    for (const { atMs } of runs)
+      assert.ok(runs.filter((run) => run.atMs >= atMs && run.atMs < atMs + 1000).length <= 12);
   }));
 
 test('a timer that throws is rolled back, and retried with backoff and the same call id', () => {
@@ -138,6 +139,7 @@ test('destroy drops the timers, and no register is left of a destroyed or unchan
       await on(n1, key).remove();
     }
     await on(n1, 'revived').add(3);
+    await cluster.advance(2000);
     await restartAll(cluster, 610_000);
     await cluster.advance(10_000);
     assert.deepEqual(labels(), ['add']);

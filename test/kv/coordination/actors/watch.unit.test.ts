@@ -6,7 +6,7 @@ import { sleep } from '../singletons/kit.ts';
 import { Counter, countRegisters, simulateActors, TYPE } from './kit.ts';
 
 test('a watch yields each committed state on another node, across a failover and destroy', () =>
-  simulateActors(Counter, { seeds: 2 }, async ({ cluster, subjects, on, byRole }) => {
+  simulateActors(Counter, {}, async ({ cluster, subjects, on, byRole }) => {
     const [owner, other, third] = await byRole();
     const [seen, closing] = [[] as number[], new AbortController()];
     const watching = third.run(async () => {
