@@ -26,7 +26,7 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     'await members.isAlive(owner)',
     'false',
   ]),
-  control('reads-without-lease', 'an actor replies only while its lease is valid', 'postgres', [
+  control('reads-without-lease', 'an actor replies only while its lease is valid', 'takeovers', [
     'activation',
     'const { at, hold } = this.#host;',
     'const { at } = this.#host, hold = { remainingMs: () => 1 };',

@@ -31,7 +31,7 @@ const BURST_MS = 200;
 export function drawActorParameters(random: Random, [least, most]: readonly [number, number]): ActorParameters {
   return {
     calls: least + random.below(most - least + 1),
-    keys: random.pick([1, 2, 4]),
+    keys: random.pick([1, 2, 4, 16]),
     idleMs: random.pick([10, 100, 60_000, 60_000]),
     queueMax: random.pick([3, 1000, 1000]),
   };

@@ -28,7 +28,23 @@ const FAILURES: readonly ((stage: Stage) => PlannedFault[])[] = [
   isolateInTurn,
 ];
 
-export function drawTakeover(random: Random, { machines, locks }: Parameters): Plot {
+/**
+ * The holder's timers do not count a sleep, so it still runs for a moment after its lease has expired. Its network
+ * returns later, because otherwise the other nodes would tell it at once.
+ */
+export function drawSleep(random: Random, parameters: Parameters): Plot {
+  const sleep = (stage: Stage): PlannedFault[] => [
+    fault(stage, 'sleep', { forMs: 2 * stage.leaseMs + 1000 }),
+    fault(stage, 'nodeSplit', { forMs: 3 * stage.leaseMs + 1000, isTold: false }),
+  ];
+  return drawTakeover(random, parameters, [sleep]);
+}
+
+export function drawTakeover(
+  random: Random,
+  { machines, locks }: Parameters,
+  failures: typeof FAILURES = FAILURES,
+): Plot {
   if (locks === null) throw new Error('a takeover needs locks');
   // The last machine has no vote, so the members can change without it.
   const isChanging = machines > VOTERS && random.chance(0.5);
@@ -38,8 +54,8 @@ export function drawTakeover(random: Random, { machines, locks }: Parameters): P
   const leaseMs = locks.leasesMs[holder] as number;
   const atMs = 300 + random.between(0.5, 1) * leaseMs;
   const stage: Stage = { random, leaseMs, holder, others, atMs, forMs: random.between(0.7, 1.5) * leaseMs };
-  const faults = isChanging ? changeMembers(stage) : random.pick(FAILURES)(stage);
-  const busyMs = Math.max(...faults.map((one) => one.atMs)) + stage.forMs + leaseMs;
+  const faults = isChanging ? changeMembers(stage) : random.pick(failures)(stage);
+  const busyMs = Math.max(...faults.map((one) => one.atMs + Math.max(one.forMs, stage.forMs))) + leaseMs;
   const kind = locks.hasRoles ? random.pick(ROLE_KINDS) : null;
   const request = (place: number, i: number): PlannedRequest => ({
     ...plainRequest(i + 1, kind ?? random.pick(LOCK_KINDS), place, 0),

@@ -2,7 +2,7 @@
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { IN_SMALL } from './in-small.ts';
-import { drawTakeover, VOTERS } from './lock-plots.ts';
+import { drawSleep, drawTakeover, VOTERS } from './lock-plots.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
@@ -350,12 +350,12 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     sizes: [VOTERS],
     surplus: [0, 1],
     replaceAfterMs: [20_000],
-    plot: drawTakeover,
+    plot: (random, parameters) => random.pick([drawTakeover, drawSleep])(random, parameters),
   }),
   scenario('actors/postgres', 'actors in Postgres mode, while connections and nodes fail', {
     ...ON_POSTGRES,
     ...ACTORS,
-    faults: { ...ON_POSTGRES.faults, skew: [0, 0], sleep: [0, 4], blackout: [0, 1] },
+    faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
   }),
   scenario('everything', 'all kinds of faults and operations at once', {
     ...UNDER_LOAD,
