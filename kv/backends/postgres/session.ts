@@ -46,7 +46,7 @@ interface Load {
 
 /** An idle instance polls at this interval, for changes and to notice outages. */
 const POLL_MS = 500;
-/** A connection that is silent for this long is replaced. The time doubles with each further failure. */
+/** A connection that is silent for this long is replaced. The time doubles with each further timeout. */
 const EXCHANGE_MS = 2500;
 const EXCHANGE_MS_MAX = 20_000;
 const RETRY_MS = 50;
@@ -76,6 +76,7 @@ export class Session {
   #connection: Connection | null = null;
   #wake = new AbortController();
   #failures = 0;
+  #timeouts = 0;
   #purgeAtMs = 0;
 
   constructor(connect: Connect, host: SessionHost) {
@@ -197,7 +198,7 @@ export class Session {
 
   /** Resolves to null after a failure. */
   async #send(exchange: Exchange): Promise<Reply | null> {
-    const timeoutMs = Math.min(EXCHANGE_MS_MAX, EXCHANGE_MS * 2 ** this.#failures);
+    const timeoutMs = Math.min(EXCHANGE_MS_MAX, EXCHANGE_MS * 2 ** this.#timeouts);
     try {
       this.#connection ??= this.#connect(this.#onNotify);
       const reply = await within(
@@ -206,6 +207,7 @@ export class Session {
         timeoutMs,
         this.#closed.signal,
       );
+      this.#timeouts = reply === null ? this.#timeouts + 1 : 0;
       if (reply === null) throw postgresError('postgres_silent', { timeoutMs });
       this.#failures = 0;
       this.#setOutage(null);
