@@ -116,6 +116,24 @@ test('a partitioned owner answers no read after another node has taken over', ()
     assert.equal(await on(owner).read(), 2);
   }));
 
+test('a read that blocks its thread for longer than the lease is not answered, but runs again', (t) => {
+  let blockedMs = 0;
+  class Blocking extends Counter {
+    block(): number {
+      recordRun('block', this.callId);
+      blockedMs = 10_000;
+      return runs.length;
+    }
+  }
+  return simulateActors(Blocking, {}, async ({ on, byRole }) => {
+    const [owner, other] = await byRole();
+    const { env } = owner.quorate.node.scheduler;
+    const now = env.now.bind(env);
+    t.mock.method(env, 'now', () => now() + blockedMs);
+    assert.equal(await on(other).block(), 2);
+  });
+});
+
 test('a throw rolls back state and timers, reaches the caller whole, and spares the next call', () => {
   class SoldOut extends Error {
     override name = 'SoldOut';

@@ -102,7 +102,7 @@ test('a timer that throws is rolled back, and retried with backoff and the same 
   });
 });
 
-test('a timer that sets itself again has a new call id each time', () => {
+test('a timer that sets itself again before the clock advances has a new call id', (t) => {
   class Looping extends Alarm {
     override ring(label: string): void {
       super.ring(label);
@@ -110,7 +110,9 @@ test('a timer that sets itself again has a new call id each time', () => {
     }
   }
   return simulateActors(Looping, { nodes: 1 }, async ({ cluster, on }) => {
-    await on(cluster.nodes[0]).set('step', 1000);
+    const { env } = cluster.nodes[0].quorate.node.scheduler;
+    t.mock.method(env, 'systemTime', () => Math.floor(cluster.now.getTime() / 100) * 100);
+    await on(cluster.nodes[0]).set('step', 0);
     await cluster.advance(3000);
     assert.equal(new Set(runs.map(({ callId }) => callId)).size, 5);
   });
