@@ -2,11 +2,13 @@
  * Durable actors for the dashboard. A listing transfers whole registers, so it stops after a fixed number per type. Any
  * other actor is found by its exact key, which takes one read per type.
  */
+import type { Pid } from '../../runtime/index.ts';
 import { describeValue, type Scheduler } from '../../runtime/internal.ts';
 import { nameInKey } from '../backends/registers.ts';
 import { actorKey, actorPrefix, exists, type StoredActor } from '../coordination/actors/record.ts';
 import { listLocks } from '../coordination/locks/query.ts';
-import { callService } from '../coordination/service/client.ts';
+import { callService, liveEntries } from '../coordination/service/client.ts';
+import { lockKey } from '../coordination/service/queue.ts';
 import { registersAt } from '../coordination/service/remote-registers.ts';
 import { decodeValue } from '../key.ts';
 import type { ActorsAnswer, ObservedActor } from './answers.ts';
@@ -33,7 +35,8 @@ interface Sample extends HostedType {
 
 /** The first actors of every type that has a host. */
 export async function sampleActors(at: Scheduler): Promise<Sample[]> {
-  const samples = (await hostedTypes()).map(async (hosted) => {
+  const samples = (await listLocks('actors', { timeoutMs: ANSWER_MS })).map(async (lock) => {
+    const hosted = hostedType(lock.key as string, lock.holders);
     const found = await callService(at, { kind: 'list', prefix: actorPrefix(hosted.type), limit: READ_MAX }, ANSWER_MS);
     const actors = found.flatMap(({ key, value }) => observedActor(hosted, nameInKey(key) as string, value, ROW) ?? []);
     return { ...hosted, actors, isPartial: found.length === READ_MAX };
@@ -57,15 +60,14 @@ export async function findActors(at: Scheduler, samples: readonly Sample[], find
 
 /** Resolves to null if the actor is neither stored nor active. */
 export async function observeActor(at: Scheduler, type: string, key: string): Promise<ObservedActor | null> {
-  const hosted = (await hostedTypes()).find((one) => one.type === type);
-  return hosted === undefined ? null : readActor(at, hosted, key, DETAIL);
+  const hosts = await liveEntries(at, lockKey('dashboard', 'actors', type));
+  return readActor(at, hostedType(type, hosts), key, DETAIL);
 }
 
 const { compare } = new Intl.Collator('en', { numeric: true });
 
-async function hostedTypes(): Promise<HostedType[]> {
-  const locks = await listLocks('actors', { timeoutMs: ANSWER_MS });
-  return locks.map(({ key, holders }) => ({ type: key as string, hosts: new Set(holders.map(({ pid }) => pid.key)) }));
+function hostedType(type: string, hosts: readonly { readonly pid: Pid }[]): HostedType {
+  return { type, hosts: new Set(hosts.map(({ pid }) => pid.key)) };
 }
 
 async function readActor(at: Scheduler, of: HostedType, key: string, most: typeof ROW): Promise<ObservedActor | null> {

@@ -43,7 +43,7 @@ export function ActorsView(): JSX.Element {
               { title: 'Key', look: 'name', cell: (one) => <a href={open(one)}>{one.key || '""'}</a> },
               { title: 'Node', cell: (one) => <Place actor={one} /> },
               { title: 'State', look: 'mono long wide', cell: (one) => <State actor={one} /> },
-              { title: 'Timers', look: 'long', cell: (one) => <Timers actor={one} /> },
+              { title: 'Timers', cell: (one) => <Timers actor={one} /> },
             ]}
           />
         )}
