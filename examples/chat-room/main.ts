@@ -1,6 +1,6 @@
 /**
  * A chat room as a durable actor, served by three nodes. Open the printed addresses in several tabs. Each node follows
- * the room with `watch` and sends its state as server-sent events, so all tabs show the same messages in the same order.
+ * the room with `watch` and sends its state as server-sent events, so all tabs show the messages in the same order.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
