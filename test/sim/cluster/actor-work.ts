@@ -67,7 +67,7 @@ export class ActorWork {
     for (const [attempt, owner] of this.#open) if (owner === life) this.#close(attempt, 'unknownCalls', 'node ended');
   }
 
-  /** After the faults have healed, every node must read every actor, all timers must run, and watchers must catch up. */
+  /** Once the faults are over, every node must read every actor, all timers must run, and watchers must catch up. */
   async finish(until: Await): Promise<void> {
     const read = { id: 0, atMs: 0, method: 'read', delayMs: 0, timeoutMs: LONG_TIMEOUT_MS, repeatMs: null } as const;
     for (const { place } of this.#world.sites)
