@@ -128,6 +128,7 @@ async function measureMemory({ size, counters, keys }: Setup): Promise<Samples> 
   return { host: [(after.hosts - before.hosts) / count], caller: [(after.caller - before.caller) / count] };
 }
 
+/** On one machine, the other nodes can tell that the OS process is gone, so they need not wait for its lease. */
 async function measureFailover({ size, cluster, counters }: Setup): Promise<Samples> {
   const keys = await activate(counters, 'active', size.of(ACTIVE, 100));
   const startMs = performance.now();
