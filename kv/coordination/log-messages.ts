@@ -23,6 +23,7 @@ export interface CoordinationLogFields {
   singleton_stuck: { key: string; process: string; since: string; message: string | null };
   singleton_killed: { key: string };
   singleton_cast_lost: { key: string; detail: string };
+  singleton_class_unregistered: { classId: string };
   actor_stuck: { call: string; limitMs: number };
   actor_timer_failed: { call: string; timer: string; retryMs: number; detail: string };
   cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
@@ -63,6 +64,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   singleton_killed: error((f) => `The singleton ${f.key} did not stop within its shutdown time and was killed.`),
   singleton_cast_lost: error((f) => `Casts to the singleton ${f.key} were dropped: ${f.detail}`),
+  singleton_class_unregistered: warn(
+    (f) =>
+      `All singletons of the class ${f.classId} run on this node, because no other node has registered the class. To spread them, pass modules: startable(${f.classId}) to startQuorate on every node.`,
+  ),
   actor_stuck: error(
     (f) =>
       `${f.call} did not finish within ${f.limitMs} ms, so it was rolled back and the actor was restarted. Add a timeout to what it awaits.`,

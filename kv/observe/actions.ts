@@ -1,5 +1,5 @@
 /** What the page can do where it is allowed to: the same as the commands, one thing at a time. */
-import { Exit, hasCode, type Self } from '../../runtime/index.ts';
+import { Exit, hasCode, tuple, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../runtime/internal.ts';
 import { cron } from '../coordination/cron/cron.ts';
 import { takeAway } from '../coordination/locks/query.ts';
@@ -71,7 +71,7 @@ async function move(self: Self, id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const runner = (await holderOf('singleton', id))?.pid;
   if (runner === undefined) return refused('it is no longer running');
-  await askOrNull(self, runner, MOVE, MOVE_MS);
+  await askOrNull(self, runner, tuple(MOVE, null), MOVE_MS);
   const [from, to] = [runner.node, (await holderOf('singleton', id))?.pid.node];
   if (to === from) return refused(`no other node than ${from} can run it`);
   return done(to === undefined ? `it left ${from}, and starts at its next use` : `it moved from ${from} to ${to}`);

@@ -11,6 +11,7 @@ import {
   isOnOtherMachine,
   nameAtom,
   onAbort,
+  tuple2,
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { StartError } from '../../../supervisors/index.ts';
@@ -88,7 +89,7 @@ export async function moveSingleton(self: Self, ref: SingletonRef, mayRepeat = t
   const holder = await holderWithin(self, ref, at.env.now() + ref.timeoutMs);
   if (holder !== null) {
     assertSameClass(ref, holder.data as string | null);
-    await askOrNull(self, holder.pid, MOVE, ref.timeoutMs);
+    await askOrNull(self, holder.pid, tuple2(MOVE, null), ref.timeoutMs);
   }
   lookupsAt.get(at)?.delete(ref.lockKey);
   const pid = await findSingleton(at, ref);
@@ -233,8 +234,8 @@ class Locator {
 }
 
 /** Without the fields that cannot be sent to another thread. */
-export function jobOf({ key, start, shutdown, classId, sent, idleMs }: SingletonRef): SingletonJob {
-  return { key, start, shutdown, classId, sent, idleMs };
+export function jobOf({ key, start, shutdown, classId, sent, idleMs, isPinned }: SingletonRef): SingletonJob {
+  return { key, start, shutdown, classId, sent, idleMs, isPinned };
 }
 
 /** Waits for a quorum until the deadline. */

@@ -4,14 +4,17 @@ import { nameAtom } from '../../../runtime/internal.ts';
 import { CallError, type ServerRef, type Shutdown } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { isText, isWait, listOf, orNull, union, type Shape } from '../../server/shape.ts';
+import { isFlag, isText, isWait, listOf, orNull, union, type Shape } from '../../server/shape.ts';
 import { lockKey } from '../service/queue.ts';
 
 export const NAMES_SERVER: Atom = nameAtom('Paxtor.Names');
 
 /** Asks a runner for its process. It answers `{ok, Pid, Token, ClassId}`, `{error, Reason}` or `again`. */
 export const WHERE: Atom = nameAtom('where');
-/** Asks a runner to leave its node. It answers when it has left, or if no other node can run the singleton. */
+/**
+ * `{move, Node}` asks a runner to leave for that node, or with null for any other node. It answers when it has left, or
+ * if no such node can run the singleton.
+ */
 export const MOVE: Atom = nameAtom('move');
 /** This runner does not run the singleton, so the caller must look it up again. */
 export const AGAIN: Atom = nameAtom('again');
@@ -26,11 +29,18 @@ export interface SentStart {
   readonly thread: unknown;
 }
 
-/** The reply is the number of singletons on the node, or null if it cannot run this one. */
+/** The reply is an `Offer`, or null if the node cannot run this class. */
 export interface OfferRequest {
   readonly kind: 'offer';
   readonly module: string;
   readonly exported: string;
+}
+
+export interface Offer {
+  /** The number of singletons of all classes on the node. */
+  readonly running: number;
+  /** The time since the node's first offer for this class. */
+  readonly ageMs: number;
 }
 
 /** The reply is the pid of the new runner, or null. */
@@ -40,6 +50,7 @@ export interface StartRequest extends SentStart {
   readonly shutdown: Shutdown;
   readonly idleMs: number | null;
   readonly classId: string | null;
+  readonly isPinned: boolean;
   readonly role: RunnerRole;
 }
 
@@ -58,9 +69,14 @@ export const isNamesRequest: Shape = union({
     shutdown: (value) => isWait(value) || value === 'infinity' || value === 'brutalKill',
     idleMs: orNull(isWait),
     classId: orNull(isText),
+    isPinned: isFlag,
     role: (value) => value === 'onDemand' || value === 'successor',
   },
 });
+
+export function classKey({ module, exported }: Pick<SentStart, 'module' | 'exported'>): string {
+  return `${module} ${exported}`;
+}
 
 /** @throws `invalid_value` */
 export function singletonKey(operation: string, key: unknown): RegisterKey {

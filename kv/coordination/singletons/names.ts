@@ -137,6 +137,7 @@ export function name(key: unknown, spec: SingletonSpec, options: SingletonOption
   const ref = {
     ...readSingletonSpec(operation, key, spec, options.classId),
     ...checked,
+    isPinned: eager || checked.placement !== undefined,
     lockKey: singletonKey(operation, key),
   };
   if (ref.sent === null && (ref.placement ?? 'local') !== 'local')
@@ -213,7 +214,7 @@ export function childSpec(
   spec: SingletonSpec,
   { classId, ...options }: SingletonChildOptions = {},
 ): ChildSpec {
-  const job = { ...readSingletonSpec('Paxtor.childSpec', key, spec, classId), idleMs: null };
+  const job = { ...readSingletonSpec('Paxtor.childSpec', key, spec, classId), idleMs: null, isPinned: true };
   const start = (self: Self): Pid => self.spawnLink((own) => standBy(own, job));
   return { id: tuple2(nameAtom('$singleton'), key), start, type: 'supervisor', ...definedOf(options) };
 }

@@ -1,7 +1,7 @@
 /** Chooses the node that starts a singleton. */
 import { createHash } from 'node:crypto';
 import { hasCode, isPid, type Pid, type Self } from '../../../runtime/index.ts';
-import { describeValue, innerOf, messageOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
+import { describeValue, innerOf, messageOf, nameAtom, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { multiCallFrom } from '../../../supervisors/server/request.ts';
 import type { StoreError } from '../../errors.ts';
 import { runApart } from '../../server/processes.ts';
@@ -10,6 +10,7 @@ import {
   askOrNull,
   NAMES_SERVER,
   singletonKey,
+  type Offer,
   type OfferRequest,
   type RunnerRole,
   type SentStart,
@@ -20,18 +21,22 @@ import type { SingletonJob } from './spec.ts';
 /**
  * `local` is the node of the first caller. `hash` is the same node for a key as long as the same nodes can run it. A
  * function chooses among the names of those nodes. By default, two random nodes are asked, and the one with fewer
- * singletons is chosen. A node that does not answer within a second is left out.
+ * singletons is chosen. A node that does not answer within a second is left out. Only singletons with the default
+ * placement are rebalanced when a node joins.
  */
 export type SingletonPlacement =
   'local' | 'hash' | ((nodes: readonly string[], key: unknown) => string | Promise<string>);
 
-interface Offer {
-  readonly node: string;
-  readonly running: number;
-}
+type NodeOffer = Offer & { readonly node: string };
 
 const OFFER_MS = 1000;
 const CHOICES = 2;
+
+/**
+ * How often a thread has chosen each node within the last `OFFER_MS`. Offers do not count singletons that are about to
+ * start, so without this a burst of starts would go to a single node.
+ */
+const recentChoicesAt: WeakMap<Scheduler, Map<string, number>> = new WeakMap();
 
 /** Rejects with what a placement function throws, and with `invalid_value` if it returns no candidate. */
 export async function chooseNode(
@@ -66,12 +71,13 @@ export async function startRunnerOn(
   job: SingletonJob,
   role: RunnerRole,
 ): Promise<Pid | null> {
-  const { key, shutdown, idleMs, classId, sent } = job;
+  const { key, shutdown, idleMs, isPinned, classId, sent } = job;
   const request = {
     kind: 'start',
     key,
     shutdown,
     idleMs,
+    isPinned,
     classId,
     role,
     ...(sent as SentStart),
@@ -81,14 +87,26 @@ export async function startRunnerOn(
 }
 
 async function leastLoaded(self: Self, candidates: readonly string[], sent: SentStart): Promise<string | null> {
-  const { env } = innerOf(self).scheduler;
-  const shuffled = candidates.map((node) => ({ node, rank: env.random() })).sort((a, b) => a.rank - b.rank);
+  const at = innerOf(self).scheduler;
+  const recent = recentChoicesAt.get(at) ?? new Map<string, number>();
+  recentChoicesAt.set(at, recent);
+  const loadOf = ({ node, running }: NodeOffer): number => running + (recent.get(node) ?? 0);
+  const shuffled = candidates.map((node) => ({ node, rank: at.env.random() })).sort((a, b) => a.rank - b.rank);
   while (shuffled.length > 0) {
     const nodes = shuffled.splice(0, CHOICES).map(({ node }) => node);
-    const [best] = (await offersOf(self, nodes, sent)).sort((a, b) => a.running - b.running);
-    if (best !== undefined) return best.node;
+    const [best] = (await offersOf(self, nodes, sent)).sort((a, b) => loadOf(a) - loadOf(b));
+    if (best === undefined) continue;
+    addTo(recent, best.node, 1);
+    at.env.setTimer(OFFER_MS, () => addTo(recent, best.node, -1), true);
+    return best.node;
   }
   return null;
+}
+
+function addTo(counts: Map<string, number>, node: string, change: number): void {
+  const count = (counts.get(node) ?? 0) + change;
+  if (count === 0) counts.delete(node);
+  else counts.set(node, count);
 }
 
 /** Rendezvous hashing: when a node joins or leaves, only its own keys move. */
@@ -98,8 +116,15 @@ function byHash(nodes: readonly string[], key: unknown): string {
   return ranked.reduce((best, one) => (one.rank > best.rank ? one : best)).node;
 }
 
-async function offersOf(self: Self, nodes: readonly string[], { module, exported }: SentStart): Promise<Offer[]> {
+/** The offers of those nodes that can run the class and answer in time. */
+export async function offersOf(
+  self: Self,
+  nodes: readonly string[],
+  { module, exported }: SentStart,
+): Promise<NodeOffer[]> {
   const request: OfferRequest = { kind: 'offer', module, exported };
   const { replies } = await multiCallFrom(self, nodes.map(nameAtom), NAMES_SERVER, request, OFFER_MS);
-  return replies.flatMap(([node, running]) => (typeof running === 'number' ? [{ node, running }] : []));
+  return replies.flatMap(([node, offer]) =>
+    typeof (offer as Offer | null)?.running === 'number' ? [{ ...(offer as Offer), node }] : [],
+  );
 }

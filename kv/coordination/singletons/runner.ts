@@ -3,7 +3,17 @@
  * callers the child's pid, and exits with it. It runs on the singleton's thread, so that it can end the singleton at
  * once.
  */
-import { Exit, isDown, isExit, tuple, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import {
+  Exit,
+  isDown,
+  isExit,
+  isTagged,
+  tuple,
+  type Atom,
+  type Pid,
+  type Self,
+  type Tuple,
+} from '../../../runtime/index.ts';
 import {
   assertAlive,
   describeValue,
@@ -43,10 +53,9 @@ const BACKLOG_MS = 1000;
 const POLL_MS = 10;
 const STANDBY_RETRY_MS = 100;
 
-const isAsked = (message: unknown, question: Atom): message is RequestMessage =>
-  isRequest(message, GEN_CALL) && message[2] === question;
-const isWhere = (message: unknown): message is RequestMessage => isAsked(message, WHERE);
-const isMove = (message: unknown): message is RequestMessage => isAsked(message, MOVE);
+const isWhere = (message: unknown): message is RequestMessage => isRequest(message, GEN_CALL) && message[2] === WHERE;
+const isMove = (message: unknown): message is RequestMessage =>
+  isRequest(message, GEN_CALL) && isTagged(message[2], MOVE, 2);
 const isQuestion = (message: unknown): message is RequestMessage => isWhere(message) || isMove(message);
 
 /** A standby runner is linked to its parent, and exits with the singleton's reason. */
@@ -110,7 +119,13 @@ class Runner {
     const hold = await this.#acquire();
     if (hold === null) return this.#answerAll(AGAIN);
     self.trapExit(true);
-    const running: RunningSingleton = { key: this.#job.key, runner: self.pid, hold, pid: null };
+    const running: RunningSingleton = {
+      job: this.#job,
+      startedMs: this.#at.env.now(),
+      runner: self.pid,
+      hold,
+      pid: null,
+    };
     onAbort(self.signal, addRunning(this.#at, running));
     const started = await startChildProcess(self, this.#job.start);
     const failure = started.kind === 'error' ? started.reason : IGNORE;
@@ -165,7 +180,8 @@ class Runner {
       else if (isAnyExit(message)) return this.#stop(pid, message.reason);
       else if (message === MOVED || message === RETIRING) return this.#stop(pid, MOVED);
       else if (isMove(message)) {
-        const isMoving = await runProcess(this.#at, (own) => this.#queueSuccessor(own)).catch(() => false);
+        const target = (message[2] as Tuple)[1] as string | null;
+        const isMoving = await runProcess(this.#at, (own) => this.#queueSuccessor(own, target)).catch(() => false);
         if (!isMoving) replyTo(self, message[1], OK);
         else return (self.send(self.pid, message), this.#stop(pid, MOVED));
       }
@@ -199,13 +215,13 @@ class Runner {
   }
 
   /** Resolves to whether a runner on another node waits for the lock. It starts one if there is no standby. */
-  async #queueSuccessor(own: Self): Promise<boolean> {
+  async #queueSuccessor(own: Self, target: string | null): Promise<boolean> {
     const at = this.#at;
     const key = singletonKey('Paxtor.move', this.#job.key);
     const isQueued = async (): Promise<boolean> =>
       (await liveEntries(at, key)).some(({ pid }) => pid.node !== own.node);
     if (await isQueued()) return true;
-    const node = this.#role === 'standby' ? null : await chooseOtherNode(own, this.#job);
+    const node = this.#role === 'standby' ? null : (target ?? (await chooseOtherNode(own, this.#job)));
     const successor = node === null ? null : await startRunnerOn(own, node, this.#job, 'successor');
     if (successor === null) return false;
     // The successor exits if it does not get into the queue, as when its node shuts down.

@@ -3,9 +3,11 @@ import { isTuple, type Pid } from '../../../runtime/index.ts';
 import { describeValue, type Scheduler } from '../../../runtime/internal.ts';
 import type { Hold } from '../locks/hold.ts';
 import { log } from '../log-messages.ts';
+import type { SingletonJob } from './spec.ts';
 
 export interface RunningSingleton {
-  readonly key: unknown;
+  readonly job: SingletonJob;
+  readonly startedMs: number;
   readonly runner: Pid;
   readonly hold: Hold;
   /** Null while it starts. */
@@ -34,8 +36,9 @@ export function addRunning(at: Scheduler, singleton: RunningSingleton): () => vo
   return () => void running.delete(singleton.runner.key);
 }
 
-export function countRunning(at: Scheduler): number {
-  return runningAt.get(at)?.size ?? 0;
+/** In the order of their starts. */
+export function runningOn(at: Scheduler): ReadonlyMap<string, RunningSingleton> {
+  return runningAt.get(at) ?? new Map();
 }
 
 /** The hold of the singleton that a process is, or is supervised by. It follows links through supervisors. */
@@ -60,7 +63,7 @@ function checkLater(at: Scheduler, running: ReadonlyMap<string, RunningSingleton
 }
 
 function checkProgress(at: Scheduler, singleton: RunningSingleton): void {
-  const { key, pid, runner } = singleton;
+  const { job, pid, runner } = singleton;
   const server = pid === null ? null : at.find(pid)?.server;
   const work = pid === null ? runner : (server?.pendingCallback ?? null);
   const before = activities.get(singleton);
@@ -70,6 +73,7 @@ function checkProgress(at: Scheduler, singleton: RunningSingleton): void {
     const last = server?.lastMessage;
     const message = pid === null ? null : describeValue(isTuple(last) ? last.at(-1) : last, 200);
     const since = new Date(before.sinceMs).toISOString();
-    log(at, { code: 'singleton_stuck', key: describeValue(key), process: (pid ?? runner).toString(), since, message });
+    const key = describeValue(job.key);
+    log(at, { code: 'singleton_stuck', key, process: (pid ?? runner).toString(), since, message });
   }
 }

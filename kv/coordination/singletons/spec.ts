@@ -24,6 +24,8 @@ export interface SingletonJob {
   /** Null if other nodes cannot start it. */
   readonly sent: SentStart | null;
   readonly idleMs: number | null;
+  /** Rebalancing does not move it. */
+  readonly isPinned: boolean;
 }
 
 type NamedStart = Exclude<Start, StartFunction>;
@@ -39,7 +41,7 @@ export function readSingletonSpec(
   key: unknown,
   spec: SingletonSpec,
   givenId: string | undefined,
-): Omit<SingletonJob, 'idleMs'> {
+): Omit<SingletonJob, 'idleMs' | 'isPinned'> {
   const name = nameInKey(singletonKey(operation, key));
   const { start, shutdown } = checkChildSpec(childSpecOf(spec), null);
   if (typeof start === 'function') return { key: name, start, shutdown, classId: givenId ?? null, sent: null };

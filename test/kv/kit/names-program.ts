@@ -1,11 +1,12 @@
 /** An OS process whose node runs singletons and follows the commands of a test (see cluster-program.ts). */
 import { Paxtor, startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import type { Pid } from '../../../runtime/index.ts';
-import { GenServer, getState, Next, Supervisor } from '../../../supervisors/index.ts';
+import { GenServer, getState, Next, startable, Supervisor } from '../../../supervisors/index.ts';
 import type { Call, CallResult, From, InitResult } from '../../../supervisors/index.ts';
 import type { Answer } from './node-program.ts';
 
-export type NamesOp = 'ready' | 'standBy' | 'hasTree' | 'add' | 'probe' | 'running' | 'addToMany' | 'stop';
+export type NamesOp =
+  'ready' | 'standBy' | 'hasTree' | 'add' | 'probe' | 'running' | 'addToMany' | 'addToRooms' | 'stop';
 
 interface NamesCommand {
   readonly id: number;
@@ -32,7 +33,11 @@ class Counter extends GenServer<number, Call<'add', [count: number, node: string
   }
 }
 
-const quorate = await startQuorate(JSON.parse(process.argv[2] ?? '{}') as QuorateOptions);
+/** Only the node that gets `addToRooms` passes this class to `Paxtor.name`. */
+class Room extends Counter {}
+
+const options = JSON.parse(process.argv[2] ?? '{}') as QuorateOptions;
+const quorate = await startQuorate({ ...options, modules: startable(Room) });
 const name = Paxtor.name('counter', Counter, CALL);
 
 /** The supervisor tolerates no restart, so it is alive only if it has never seen a failure. */
@@ -74,6 +79,8 @@ async function carryOut({ op, args }: NamesCommand): Promise<unknown> {
       return running;
     case 'addToMany':
       return addToMany(args[0] as number);
+    case 'addToRooms':
+      return Promise.all(args.map((key) => Room.call(Paxtor.name(key, Room.childSpec(undefined), CALL), 'add', CALL)));
     case 'stop': {
       const [startedMs, before] = [performance.now(), process.cpuUsage()];
       await quorate.stop();

@@ -218,6 +218,7 @@ const COORDINATION: Samples<CoordinationLogFields> = {
   singleton_stuck: [null, '"add"'].map((message) => ({ ...key, ...since, process, message })),
   singleton_killed: [key],
   singleton_cast_lost: [{ ...key, ...detail }],
+  singleton_class_unregistered: [{ classId: 'Room' }],
   actor_stuck: [{ call: 'cart("anna").add', limitMs: 300_000 }],
   actor_timer_failed: [{ call: 'cart("anna").clear', timer: 'abandon', retryMs: 1000, detail: 'no stock' }],
   cron_job_stuck: [{ ...schedule, ...since, tick, runner: 'n2@db2' }],

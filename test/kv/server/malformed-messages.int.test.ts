@@ -252,6 +252,7 @@ for (const supervisor of [Supervisor, Forwarding as typeof Supervisor])
           ...job,
           shutdown: 'brutalKill',
           idleMs: null,
+          isPinned: false,
           classId: null,
           role: 'onDemand',
         };

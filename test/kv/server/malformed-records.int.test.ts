@@ -78,7 +78,11 @@ test('a peer that says a singleton is at a name is not believed', (t) =>
         replyTo(
           self,
           from,
-          request === WHERE ? tuple(atom('ok'), CLUSTER, 1, null) : request.kind === 'start' ? self.pid : -1,
+          request === WHERE
+            ? tuple(atom('ok'), CLUSTER, 1, null)
+            : request.kind === 'start'
+              ? self.pid
+              : { running: -1000, ageMs: 0 },
         );
       }
     };

@@ -102,6 +102,13 @@ for (const hasStandbys of [true, false]) {
   });
 }
 
+test('singletons by key that one node asks for run on all nodes that list their class as startable', async (t) => {
+  const programs = await Programs.start(t, false);
+  const keys = Array.from({ length: 60 }, (_, i) => i);
+  const replies = (await programs.others('')[0]?.ask('addToRooms', ...keys)) as [count: number, node: string][];
+  assert.equal(new Set(replies.map(([, node]) => node)).size, 3);
+});
+
 test('a node with 5,000 singletons stops within 5 s, and another node can then start them', async (t) => {
   const [first, second] = (await Programs.start(t, false)).others('') as [Program, Program];
   await first.ask('addToMany', 5000);

@@ -22,6 +22,16 @@ test('by default, singletons are spread evenly', () =>
     for (const { quorate } of nodes) assert.ok(placed.filter((node) => node === quorate.node.name).length >= 8);
   }));
 
+test('singletons that start at the same time are spread too', () =>
+  simulate({ nodes: 2 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await Paxtor.whereis(Paxtor.name('makes one node more loaded', Where));
+      const pids = await Promise.all(KEYS.map((key) => Paxtor.whereis(Paxtor.name(key, Where))));
+      const own = pids.filter(({ node }) => node === n1.quorate.node.name).length;
+      assert.ok(own >= 14 && own <= 16, String(own));
+    }),
+  ));
+
 test("'local' chooses the node of the first caller", () =>
   simulate({}, async ({ nodes: [, n2] }) => {
     assert.deepEqual(new Set(await place(n2, { placement: 'local' })), new Set(['n2@127.0.0.1']));
