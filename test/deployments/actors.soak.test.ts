@@ -8,7 +8,6 @@ import { temporaryDirectory } from '../kit/directories.ts';
 import { testProgram } from '../kit/package.ts';
 import { PostgresServer, skipWithoutPostgres, urlAt } from '../kit/postgres.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
-import { times, unlessSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { findViolations, KEYS, LEASE_MS, type CounterEntry } from './counter-history.ts';
 import { openFleet, skipWithoutFleet } from './fleet.ts';
@@ -16,7 +15,7 @@ import { Journal } from './journal.ts';
 
 const PROGRAM = testProgram('deployments/counter-program.js');
 const HOSTS = [1, 2, 3];
-const ROUNDS = times(5);
+const ROUNDS = 5;
 
 interface Deployment {
   readonly journal: Journal;
@@ -100,7 +99,7 @@ test('a counter actor is exact under faults in local mode', (t) => {
   return runFaults(t, { journal, start: () => startProgram(t, process.execPath, [PROGRAM], environment) });
 });
 
-test('a counter actor is exact under faults in Paxos mode', { skip: unlessSoak || skipWithoutFleet() }, async (t) => {
+test('a counter actor is exact under faults in Paxos mode', { skip: skipWithoutFleet() }, async (t) => {
   const fleet = await openFleet(t, HOSTS, HOSTS.map((host) => `10.77.0.${host}:7000`).join(), PROGRAM);
   await runFaults(t, {
     ...fleet,
@@ -114,28 +113,24 @@ test('a counter actor is exact under faults in Paxos mode', { skip: unlessSoak |
   });
 });
 
-test(
-  'a counter actor is exact under faults in Postgres mode',
-  { skip: unlessSoak || skipWithoutPostgres() },
-  async (t) => {
-    const [server, journal] = [await PostgresServer.start(t), new Journal(t)];
-    const links = await Promise.all(HOSTS.map(() => Link.open(Math.random)));
-    const linkOf = (host: number): Link => links[host - 1] as Link;
-    t.after(() => Promise.all(links.map((link) => link.close())));
-    for (const link of links) link.leadTo(server.port);
-    await runFaults(t, {
-      journal,
-      start: (host) =>
-        startProgram(t, process.execPath, [PROGRAM], {
-          ...journal.environment,
-          QUORATE_POSTGRES: urlAt(linkOf(host).port),
-        }),
-      // The host loses the database, while the other instances can still call it.
-      async partition(host, during) {
-        linkOf(host).set(randomInt(2) === 0 ? { kind: 'cut' } : { kind: 'silent', towards: 'both' });
-        await during();
-        linkOf(host).set({ kind: 'open' });
-      },
-    });
-  },
-);
+test('a counter actor is exact under faults in Postgres mode', { skip: skipWithoutPostgres() }, async (t) => {
+  const [server, journal] = [await PostgresServer.start(t), new Journal(t)];
+  const links = await Promise.all(HOSTS.map(() => Link.open(Math.random)));
+  const linkOf = (host: number): Link => links[host - 1] as Link;
+  t.after(() => Promise.all(links.map((link) => link.close())));
+  for (const link of links) link.leadTo(server.port);
+  await runFaults(t, {
+    journal,
+    start: (host) =>
+      startProgram(t, process.execPath, [PROGRAM], {
+        ...journal.environment,
+        QUORATE_POSTGRES: urlAt(linkOf(host).port),
+      }),
+    // The host loses the database, while the other instances can still call it.
+    async partition(host, during) {
+      linkOf(host).set(randomInt(2) === 0 ? { kind: 'cut' } : { kind: 'silent', towards: 'both' });
+      await during();
+      linkOf(host).set({ kind: 'open' });
+    },
+  });
+});
