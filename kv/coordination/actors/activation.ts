@@ -41,6 +41,8 @@ const TIMER_RETRY_MS_MAX = 600_000;
 const IDLE = Symbol('idle');
 
 export class Activation {
+  /** It has answered its last call. */
+  isReleasing = false;
   readonly #host: ActivationHost;
   readonly #key: string;
   readonly #self: Resident;
@@ -123,6 +125,7 @@ export class Activation {
         if (pending !== undefined) await pending;
       } else if (this.#backlog !== null) {
         await this.#flushing;
+        this.isReleasing = true;
         if (self.alive) await this.#ownership.release(claimed).catch(this.#fail);
         return;
       } else {

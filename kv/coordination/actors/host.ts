@@ -29,6 +29,9 @@ const RESTART_MS = 200;
 /** After the members have changed, a host hands over at most this many actors per interval. */
 const REBALANCE_MAX = 200;
 const REBALANCE_MS = 1000;
+/** A stopping host waits this long for releases, which need a quorum. Leaving the members frees its actors too. */
+const RELEASE_MS = 500;
+const LATE = Symbol('late');
 
 const hostsAt: WeakMap<Scheduler, Set<Host>> = new WeakMap();
 
@@ -98,8 +101,11 @@ class Host implements ActivationHost {
     this.members.listeners.add(this.#onMembersChanged);
     this.members.read().catch(ignoreStoreError);
     void this.wakeups.keepListing();
-    while (!this.#isStopping || [...this.#group].some((host) => host.#activations.size > 0)) {
-      const message = await self.receive();
+    while (!this.#isStopping || this.#hasActivation(() => true)) {
+      const message = await (this.#isStopping
+        ? self.receive({ timeoutMs: RELEASE_MS, otherwise: LATE })
+        : self.receive());
+      if (message === LATE && !this.#hasActivation(({ isReleasing }) => !isReleasing)) return;
       if (isActorCall(message)) this.#onCall(message);
       else answerAsSupervisor(self, message, this.#activations);
     }
@@ -121,6 +127,11 @@ class Host implements ActivationHost {
 
   get #isStopping(): boolean {
     return this.#serving.signal.aborted;
+  }
+
+  #hasActivation(matches: (activation: Activation) => boolean): boolean {
+    for (const host of this.#group) for (const one of host.#activations.values()) if (matches(one)) return true;
+    return false;
   }
 
   #join(): Promise<LockHold | null> {

@@ -140,3 +140,15 @@ test('no call fails or counts twice in a rolling restart, and no host stays empt
     await load;
     assert.ok(!(await countByNode(cluster, subjects, keys)).includes(0));
   }));
+
+test('a stopping host does not wait for a quorum to release its idle actors', () =>
+  simulateActors(Counter, {}, async ({ cluster, subjects, byRole }) => {
+    const [owner] = await byRole();
+    const pid = await owner.run(() => subjects.pid('a'));
+    const { scheduler } = owner.quorate.node;
+    cluster.cut(owner);
+    const stopped = cluster.stop(owner);
+    await cluster.advance(1000);
+    assert.equal(scheduler.isAlive(pid), false);
+    await stopped;
+  }));
