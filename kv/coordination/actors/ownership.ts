@@ -7,9 +7,10 @@
  */
 import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
-import type { ChangeResult, RegisterKey, Versioned } from '../../backends/registers.ts';
+import type { RegisterKey, Versioned } from '../../backends/registers.ts';
 import { coordinationError } from '../error-messages.ts';
 import { callService, OPERATION_MS } from '../service/client.ts';
+import type { SwapResult } from '../service/messages.ts';
 import { registersAt } from '../service/remote-registers.ts';
 import type { Members } from './members.ts';
 import { labelOf } from './messages.ts';
@@ -48,12 +49,13 @@ export class Ownership {
       if (!owner.equals(pid) && (await members.isAlive(owner))) return owner;
       const record = new ActorRecord(previous);
       const stored = record.toStored(pid, at.env.systemTime());
-      const { current, isWritten } = await this.#swap(this.#register, found?.version ?? 0, stored);
-      found = current;
-      if (!isWritten) continue;
-      this.#version = (current as Versioned).version;
-      this.#wakeupMs = nextDueMs(stored);
-      return record;
+      const result = await this.#swap(this.#register, found?.version ?? 0, stored);
+      if (result.isWritten) {
+        this.#version = result.version;
+        this.#wakeupMs = nextDueMs(stored);
+        return record;
+      }
+      found = result.current;
     }
   }
 
@@ -94,13 +96,13 @@ export class Ownership {
   }
 
   async #replace(stored: StoredActor | null): Promise<void> {
-    const { current, isWritten } = await this.#swap(this.#register, this.#version, stored);
-    if (!isWritten)
+    const result = await this.#swap(this.#register, this.#version, stored);
+    if (!result.isWritten)
       throw coordinationError('actor_claimed', 'not-applied', { actor: labelOf(this.#host.type, this.#key) });
-    this.#version = current?.version ?? 0;
+    this.#version = result.version;
   }
 
-  #swap(key: RegisterKey, expected: number, value: unknown): Promise<ChangeResult> {
+  #swap(key: RegisterKey, expected: number, value: unknown): Promise<SwapResult> {
     return callService(this.#host.at, { kind: 'swap', key, options: {}, expected, value }, OPERATION_MS);
   }
 }

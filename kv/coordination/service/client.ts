@@ -1,8 +1,6 @@
 /** The connection of one thread to the lock server of its node. It reconnects when the server restarts. */
-import { hasCode, isDown, isTuple, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf, onAbort, refuseNextTurn, runProcess, type Scheduler } from '../../../runtime/internal.ts';
-import { CallError } from '../../../supervisors/index.ts';
-import { callServer } from '../../../supervisors/server/call.ts';
+import { isDown, isTuple, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
 import { noQuorum, type StoreError } from '../../errors.ts';
 import { standInName } from '../../server/bucket-names.ts';
@@ -21,7 +19,6 @@ import {
   type OpenChannel,
   type ServiceCall,
   type ServiceReplies,
-  type ServiceReply,
 } from './messages.ts';
 import { ThreadLease } from './thread-lease.ts';
 
@@ -144,27 +141,29 @@ export class ServiceClient {
 
 const hasKind = object({ kind: isText });
 
-/** Calls the lock server from a helper process, because the calling process may be waiting for another reply. */
-export async function callService<C extends ServiceCall>(
+/** A call is a channel that closes with its first event, so it needs no process or monitor of its own. */
+export function callService<C extends ServiceCall>(
   at: Scheduler,
   call: C,
   timeoutMs: number,
 ): Promise<ServiceReplies[C['kind']]> {
+  if (at.whereis(LOCK_SERVER) === undefined)
+    return refuseNextTurn(at.env, isServiceExpected(at) ? noQuorum(LOCK_BUCKET) : noServiceError(at));
   const outcome = call.kind === 'swap' ? 'unknown' : 'not-applied';
-  const server = at.whereis(LOCK_SERVER);
-  if (server === undefined) {
-    const error = isServiceExpected(at) ? noQuorum(LOCK_BUCKET) : noServiceError(at);
-    return refuseNextTurn(at.env, error);
-  }
-  const ask = (self: Self): Promise<unknown> => callServer(self, server, call, timeoutMs + CALL_GRACE_MS);
-  const reply = (await runProcess(at, ask).catch((error: unknown) => {
-    if (hasCode(error, 'timeout')) throw coordinationError('lock_service_timeout', outcome, { timeoutMs });
-    throw error instanceof CallError || hasCode(error, 'exited')
-      ? coordinationError('lock_service_ended', outcome, {})
-      : error;
-  })) as ServiceReply;
-  if ('error' in reply) throw fromSentError(reply.error);
-  return reply.value as ServiceReplies[C['kind']];
+  return new Promise((resolve, reject) => {
+    const channel = clientAt(at).open(call, (event) => {
+      channel.forget();
+      if (timer !== null) at.timers.drop(timer);
+      if (event.kind === 'reply') resolve(event.value as ServiceReplies[C['kind']]);
+      else if (event.kind === 'failed') reject(fromSentError(event.error));
+      else reject(coordinationError('lock_service_ended', outcome, {}));
+    });
+    const onTimeout = (): void => {
+      channel.forget();
+      reject(coordinationError('lock_service_timeout', outcome, { timeoutMs }));
+    };
+    const timer = timeoutMs === Infinity ? null : at.timers.add(timeoutMs + CALL_GRACE_MS, onTimeout);
+  });
 }
 
 /** The default timeout of one operation on a register. */

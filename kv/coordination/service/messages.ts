@@ -1,7 +1,7 @@
 /** The messages between the threads of a node and its lock server. Nodes talk to each other only through registers. */
 import { isPid, type Atom, type Pid } from '../../../runtime/index.ts';
 import { nameAtom } from '../../../runtime/internal.ts';
-import type { BackendOptions, ChangeHint, ChangeResult, RegisterKey, Versioned } from '../../backends/registers.ts';
+import type { BackendOptions, ChangeHint, RegisterKey, Versioned } from '../../backends/registers.ts';
 import { StoreError } from '../../errors.ts';
 import { isCount, isFlag, isText, isWait, object, optional, orNull, union, type Shape } from '../../server/shape.ts';
 import type { AcquireMode, LockKind, QueueEntry } from './queue.ts';
@@ -25,8 +25,9 @@ export interface LockRequest {
   readonly timeoutMs: number;
 }
 
-/** Each of these opens a channel, on which the server sends events until the channel is closed. */
+/** Each of these opens a channel, on which the server sends events until it is closed. A call gets one reply. */
 export type OpenChannel =
+  | ServiceCall
   | ({ readonly kind: 'acquire' } & LockRequest)
   | { readonly kind: 'watchHolder'; readonly key: RegisterKey }
   | { readonly kind: 'subscribe'; readonly prefix: RegisterKey };
@@ -56,7 +57,8 @@ export interface HolderEvent {
   readonly version: number;
 }
 
-export type ChannelEvent = LockEvent | HolderEvent | { readonly kind: 'hint'; readonly hint: ChangeHint | null };
+export type ChannelEvent =
+  LockEvent | HolderEvent | ServiceReply | { readonly kind: 'hint'; readonly hint: ChangeHint | null };
 
 /** These concern all holds of a thread, so their cost does not depend on the number of holds. */
 export type LeaseEvent =
@@ -90,9 +92,14 @@ export interface LiveQueue {
   readonly entries: readonly LiveEntry[];
 }
 
+/** The value that was written is not sent back. `version` is 0 after a deletion. */
+export type SwapResult =
+  | { readonly isWritten: true; readonly version: number }
+  | { readonly isWritten: false; readonly current: Versioned | null };
+
 export interface ServiceReplies {
   read: Versioned | null;
-  swap: ChangeResult;
+  swap: SwapResult;
   list: (Versioned & { readonly key: RegisterKey })[];
   queue: LiveQueue;
   queues: LiveQueue[];
@@ -100,7 +107,8 @@ export interface ServiceReplies {
   drain: null;
 }
 
-export type ServiceReply = { readonly value: unknown } | { readonly error: SentError };
+export type ServiceReply =
+  { readonly kind: 'reply'; readonly value: unknown } | { readonly kind: 'failed'; readonly error: SentError };
 
 /** A `StoreError` on its way between threads. */
 export type SentError = Pick<StoreError, 'code' | 'outcome' | 'message' | 'details'>;
@@ -130,14 +138,11 @@ export const isServiceCast: Shape = union({
   subscribe: { ...CHANNEL, prefix: isText },
   setData: CHANNEL,
   close: CHANNEL,
-});
-
-export const isServiceCall: Shape = union({
-  read: { key: isText, options: isOptions },
-  swap: { key: isText, options: isOptions, expected: isCount },
-  list: { prefix: isText, limit: optional(isCount) },
-  queue: { key: isText },
-  queues: { prefix: isText },
-  lease: {},
-  drain: {},
+  read: { ...CHANNEL, key: isText, options: isOptions },
+  swap: { ...CHANNEL, key: isText, options: isOptions, expected: isCount },
+  list: { ...CHANNEL, prefix: isText },
+  queue: { ...CHANNEL, key: isText },
+  queues: { ...CHANNEL, prefix: isText },
+  lease: CHANNEL,
+  drain: CHANNEL,
 });

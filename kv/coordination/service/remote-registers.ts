@@ -50,7 +50,8 @@ class RemoteRegisters implements Registers {
         value,
       } as const;
       const result = await callService(this.#at, swap, timeoutMs);
-      if (result.isWritten) return result;
+      if (result.isWritten)
+        return { isWritten: true, current: value === null ? null : { value, version: result.version } };
       current = result.current;
     }
   }

@@ -12,19 +12,12 @@ import {
   tuple2,
   type Scheduler,
 } from '../../../runtime/internal.ts';
-import {
-  Next,
-  type Call,
-  type CallResult,
-  type CastResult,
-  type From,
-  type InitResult,
-} from '../../../supervisors/index.ts';
-import { replyTo } from '../../../supervisors/server/call.ts';
+import { Next, type CallResult, type CastResult, type InitResult } from '../../../supervisors/index.ts';
 import {
   KEEP,
   nameInKey,
   type HintListener,
+  type RegisterChange,
   type RegisterKey,
   type Registers,
   type Versioned,
@@ -41,7 +34,6 @@ import { leaseTimes } from '../leases/times.ts';
 import { log } from '../log-messages.ts';
 import { LockTable, type TrackedRequest } from './lock-table.ts';
 import {
-  isServiceCall,
   isServiceCast,
   toSentError,
   type ChannelEvent,
@@ -87,10 +79,10 @@ const SWEEP_AFTER_MS = 60_000;
 const isAnyDown = isDown();
 
 export class LockServer
-  extends StoreServer<null, Call<ServiceCall, ServiceReply>, ServiceCast, LockServerArgs>
+  extends StoreServer<null, never, ServiceCast, LockServerArgs>
   implements LeaseOwner, LeaseListener
 {
-  protected override readonly asks: Shape = isServiceCall;
+  protected override readonly asks: Shape = () => false;
   protected override readonly tells: Shape = isServiceCast;
   readonly #clients = new Map<string, Client>();
   #at!: Scheduler;
@@ -122,15 +114,7 @@ export class LockServer
     return Next.ok(null);
   }
 
-  protected override onCall(call: ServiceCall, from: From<ServiceReply>): CallResult<null, ServiceReply> {
-    const { self } = this;
-    this.#answer(call)
-      .then(
-        (value) => ({ value }),
-        (error: unknown) => ({ error: toSentError(asStoreError(error)) }),
-      )
-      .then((reply) => self.signal.aborted || replyTo(self, from, reply))
-      .catch((error: unknown) => self.signal.aborted || innerOf(self).end(reasonOf(error)));
+  protected override onCall(): CallResult<null, never> {
     return Next.noreply(null);
   }
 
@@ -159,6 +143,9 @@ export class LockServer
         client.requests.delete(id);
         client.subscriptions.get(id)?.();
         client.subscriptions.delete(id);
+        break;
+      default:
+        this.#reply(cast, notify);
     }
     return Next.noreply(null);
   }
@@ -261,17 +248,26 @@ export class LockServer
     log(at, { code: 'lock_holder_killed', process: client.toString() });
   }
 
+  #reply(call: ServiceCall, notify: (reply: ServiceReply) => void): void {
+    const { self } = this;
+    this.#answer(call)
+      .then(
+        (value) => notify({ kind: 'reply', value }),
+        (error: unknown) => notify({ kind: 'failed', error: toSentError(asStoreError(error)) }),
+      )
+      .catch((error: unknown) => self.signal.aborted || innerOf(self).end(reasonOf(error)));
+  }
+
   async #answer(call: ServiceCall): Promise<ServiceReplies[ServiceCall['kind']]> {
     const registers = this.#registers;
     switch (call.kind) {
       case 'read':
         return registers.read(call.key, call.options);
-      case 'swap':
-        return registers.change(
-          call.key,
-          (found) => ((found?.version ?? 0) === call.expected ? call.value : KEEP),
-          call.options,
-        );
+      case 'swap': {
+        const swap: RegisterChange = (found) => ((found?.version ?? 0) === call.expected ? call.value : KEEP);
+        const { isWritten, current } = await registers.change(call.key, swap, call.options);
+        return isWritten ? { isWritten, version: current?.version ?? 0 } : { isWritten, current };
+      }
       case 'list':
         return this.#list(call.prefix, call.limit);
       case 'queue':
