@@ -47,7 +47,7 @@ export async function loadCores(replacements: readonly Replacement[] = []): Prom
     cpSync(join(COMPILED, 'paxos'), join(folder, 'paxos'), { recursive: true });
     mkdirSync(join(folder, 'membership'));
     // The runtime is not copied: the copy's imports of it lead to the original.
-    for (const name of ['membership/config.js', 'key-map.js']) {
+    for (const name of ['membership/config.js', 'hash.js', 'key-map.js']) {
       const text = readFileSync(join(COMPILED, name), 'utf8');
       writeFileSync(join(folder, name), text.replaceAll(/(?:\.\.\/)+runtime\//g, RUNTIME.href));
     }
