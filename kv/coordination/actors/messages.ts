@@ -1,6 +1,6 @@
 /** The messages between the caller and the host of an actor. */
 import { isPid, type Pid } from '../../../runtime/index.ts';
-import { messageOf } from '../../../runtime/internal.ts';
+import { messageOf, stringOf } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
 import { accepted, decodeValue, encodeValue } from '../../key.ts';
 import { fromSentError, toSentError, type SentError } from '../service/messages.ts';
@@ -70,15 +70,20 @@ export function labelOf(type: string, key: string, method?: string): string {
 export type Outcome = string;
 
 const [RETURNED, THREW, FAILED] = ['r', 't', 'f'];
+const SUMMARY_LENGTH_MAX = 1000;
 
 /** @throws `invalid_value` */
 export function returned(label: string, value: unknown): Outcome {
   return RETURNED + accepted(label, encodeValue(value, 'result'));
 }
 
+/** An error that cannot be stored keeps its name and the start of its message. */
 export function threw(error: unknown): Outcome {
   const encoded = encodeValue(error);
-  return encoded.ok ? THREW + encoded.value : threw(new Error(messageOf(error)));
+  if (encoded.ok) return THREW + encoded.value;
+  const summary = new Error(messageOf(error).slice(0, SUMMARY_LENGTH_MAX));
+  if (error instanceof Error) summary.name = stringOf(error.name).slice(0, SUMMARY_LENGTH_MAX);
+  return THREW + accepted('call', encodeValue(summary));
 }
 
 /** A failure outside the method. It reaches the caller as a `StoreError`. */

@@ -162,6 +162,17 @@ test('a throw rolls back state and timers, reaches the caller whole, and spares 
   });
 });
 
+test('an error that is too large to store reaches the caller shortened, with its name', () => {
+  class Verbose extends Counter {
+    fail(): void {
+      throw new RangeError('x'.repeat(2 * 1024 * 1024));
+    }
+  }
+  return simulateActors(Verbose, { nodes: 1 }, ({ cluster, on }) =>
+    assert.rejects(on(cluster.nodes[0]).fail(), { name: 'RangeError', message: /^x{100,10000}$/ }),
+  );
+});
+
 test('calls run while a write is in flight, and no reply or watch reveals them before they are durable', () =>
   simulateActors(Counter, {}, async ({ cluster, subjects, on, byRole }) => {
     const [owner] = await byRole();
