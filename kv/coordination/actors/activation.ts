@@ -36,6 +36,8 @@ interface Job {
 
 /** How long a retiring activation continues with the calls that it had queued. The others go to its successor. */
 const BACKLOG_MS = 1000;
+/** A wake-up starts timers for this long. The others wait for the next one, so that writes and calls get their turn. */
+const WAKEUP_MS = 100;
 const TIMER_RETRY_MS_MIN = 1000;
 const TIMER_RETRY_MS_MAX = 600_000;
 const IDLE = Symbol('idle');
@@ -211,9 +213,12 @@ export class Activation {
 
   async #runTimers(): Promise<void> {
     const record = this.#record;
-    const nowMs = this.#host.at.env.systemTime();
-    for (const timer of record.timers.filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs))
-      if (this.#self.alive && record.timers.includes(timer)) await this.#runTimer(timer);
+    const { env } = this.#host.at;
+    const [nowMs, untilMs] = [env.systemTime(), env.now() + WAKEUP_MS];
+    for (const timer of record.timers.filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs)) {
+      if (record.timers.includes(timer)) await this.#runTimer(timer);
+      if (!this.#self.alive || env.now() >= untilMs) break;
+    }
     record.purgeIfDue(nowMs);
     this.#wasWoken = true;
   }

@@ -15,7 +15,7 @@ export interface WakeupHost {
   readonly signal: AbortSignal;
   readonly wakeupsPerSecond: number;
   isResponsibleFor(key: string): boolean;
-  /** Resolves when the actor has run its due timers and has scheduled its next wake-up. */
+  /** Resolves when the actor has run due timers and has scheduled its next wake-up. */
   wake(key: string): Promise<unknown>;
 }
 

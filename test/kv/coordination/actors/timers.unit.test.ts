@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TestCluster } from '../../../../kv/testing/index.ts';
-import { recordLog } from '../singletons/kit.ts';
+import { recordLog, sleep } from '../singletons/kit.ts';
 import { Counter, countRegisters, keysUpTo, labels, recordRun, runs, simulateActors } from './kit.ts';
 
 class Alarm extends Counter {
@@ -82,6 +82,28 @@ test('after an outage, overdue timers run at the rate of wakeupsPerSecond', () =
     for (const { atMs } of runs)
       assert.ok(runs.filter((run) => run.atMs >= atMs && run.atMs < atMs + 1000).length <= 12);
   }));
+
+test('slow timers that are due together let calls and a shutdown in between, and each runs once', () => {
+  class Slow extends Alarm {
+    setAll(names: string[]): void {
+      for (const name of names) this.after(name, 100, 'ringSlowly', name);
+    }
+
+    async ringSlowly(label: string): Promise<void> {
+      this.ring(label);
+      await sleep(4000);
+    }
+  }
+  return simulateActors(Slow, {}, async ({ cluster, on, byRole }) => {
+    const [[owner, other], names] = [await byRole(), keysUpTo(7)];
+    await on(other).setAll(names);
+    await cluster.until(() => runs.length === 1);
+    assert.equal(await on(other).read(), 1);
+    await cluster.stop(owner);
+    await cluster.advance(30_000);
+    assert.deepEqual(labels(), names);
+  });
+});
 
 test('a timer that throws is rolled back, and retried with backoff and the same call id', () => {
   class Failing extends Alarm {
