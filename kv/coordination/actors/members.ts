@@ -5,14 +5,13 @@
 import { Exit, type Down, type Pid, type Self } from '../../../runtime/index.ts';
 import { innerOf, onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { hashText } from '../../hash.ts';
+import { chooseByHash } from '../../hash.ts';
 import { ignoreStoreError } from '../retry.ts';
 import { clientAt, isServiceExpected, liveEntries } from '../service/client.ts';
 import { lockKey } from '../service/queue.ts';
 
 interface Member {
   readonly pid: Pid;
-  readonly seed: number;
   /** Only an `up` member is monitored. A `stopping` one is too, but it takes no new actors. */
   status: 'up' | 'stopping' | 'disconnected' | 'exited';
 }
@@ -134,7 +133,7 @@ export class Members {
   }
 
   #add(pid: Pid): Member {
-    const member: Member = { pid, seed: mix(hashText(pid.key)), status: 'up' };
+    const member: Member = { pid, status: 'up' };
     this.#monitor(member);
     return member;
   }
@@ -144,22 +143,8 @@ export class Members {
     if (!this.#self.signal.aborted) this.#self.monitor(member.pid);
   }
 
-  /** Rendezvous hashing: when a member joins or leaves, only its own share of the keys moves. */
   #highest(key: string, isEligible: (member: Member) => boolean): Pid | null {
-    const hash = hashText(key);
-    let best: Pid | null = null;
-    let bestRank = -Infinity;
-    for (const member of this.#members.values()) {
-      const rank = mix(hash ^ member.seed);
-      if (rank > bestRank && isEligible(member)) [best, bestRank] = [member.pid, rank];
-    }
-    return best;
+    const eligible = [...this.#members.values()].filter(isEligible);
+    return chooseByHash(key, eligible, ({ pid }) => pid.key)?.pid ?? null;
   }
-}
-
-/** The finalizer of MurmurHash3, after which every bit depends on every bit of the input. */
-function mix(input: number): number {
-  const first = Math.imul(input ^ (input >>> 16), 0x85ebca6b);
-  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35);
-  return second ^ (second >>> 16);
 }

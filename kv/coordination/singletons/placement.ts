@@ -1,9 +1,9 @@
 /** Chooses the node that starts a singleton. */
-import { createHash } from 'node:crypto';
 import { hasCode, isPid, type Pid, type Self } from '../../../runtime/index.ts';
 import { describeValue, innerOf, messageOf, nameAtom, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { multiCallFrom } from '../../../supervisors/server/request.ts';
 import type { StoreError } from '../../errors.ts';
+import { chooseByHash } from '../../hash.ts';
 import { runApart } from '../../server/processes.ts';
 import { coordinationError } from '../error-messages.ts';
 import {
@@ -49,7 +49,7 @@ export async function chooseNode(
   if (placement === undefined) return (await leastLoaded(self, all, sent)) ?? self.node;
   const nodes = (await offersOf(self, all, sent)).map(({ node }) => node).sort();
   if (nodes.length === 0) return self.node;
-  if (placement === 'hash') return byHash(nodes, key);
+  if (placement === 'hash') return chooseByHash(singletonKey('placement', key), nodes, (node) => node) as string;
   const failed = (why: string, cause?: unknown): StoreError =>
     coordinationError('placement_failed', 'not-applied', { name: describeValue(key), nodes, why }, cause);
   const chosen = await runApart(self, () => placement(nodes, key)).catch((error: unknown) => {
@@ -107,13 +107,6 @@ function addTo(counts: Map<string, number>, node: string, change: number): void 
   const count = (counts.get(node) ?? 0) + change;
   if (count === 0) counts.delete(node);
   else counts.set(node, count);
-}
-
-/** Rendezvous hashing: when a node joins or leaves, only its own keys move. */
-function byHash(nodes: readonly string[], key: unknown): string {
-  const encoded = singletonKey('placement', key);
-  const ranked = nodes.map((node) => ({ node, rank: createHash('sha256').update(`${node} ${encoded}`).digest('hex') }));
-  return ranked.reduce((best, one) => (one.rank > best.rank ? one : best)).node;
 }
 
 /** The offers of those nodes that can run the class and answer in time. */
