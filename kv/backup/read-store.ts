@@ -2,6 +2,7 @@
 import { tuple } from '../../runtime/index.ts';
 import { canonicalKey, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import { streamCells } from '../bucket/collect-keys.ts';
+import { wakeupPrefix } from '../coordination/actors/wakeups.ts';
 import { LEASE_PREFIX } from '../coordination/leases/lease.ts';
 import { lockPrefix } from '../coordination/service/queue.ts';
 import { VERSIONS } from '../keys/versions.ts';
@@ -24,8 +25,9 @@ export const retrying = (signal: AbortSignal): CommonOptions => ({ noQuorum: 're
 const READS_AT_ONCE = 128;
 const VERSION_INDEXES: Selector = { kind: 'prefix', prefix: canonicalKey(tuple(VERSIONS)) };
 const isVersionIndex = selectsOf(VERSION_INDEXES);
-/** Locks and leases end with their cluster. */
-const isLockOrLease = (key: Key): boolean => key.startsWith(lockPrefix()) || key.startsWith(LEASE_PREFIX);
+/** Locks and leases end with their cluster. A restore derives the wake-up registers from the actors. */
+const OMITTED_PREFIXES = [lockPrefix(), LEASE_PREFIX, wakeupPrefix()];
+const isOmitted = (key: Key): boolean => OMITTED_PREFIXES.some((prefix) => key.startsWith(prefix));
 
 /** Resolves to null if the key does not exist. */
 export function readCell(bucket: string, key: Key, signal: AbortSignal): Promise<Cell | null> {
@@ -41,7 +43,7 @@ export async function* readBucket(bucket: string, signal: AbortSignal): AsyncGen
   const at = presentScheduler();
   for (const selector of [VERSION_INDEXES, null]) {
     const isWanted = (key: Key): boolean =>
-      key !== RESTORE_MARKER && !isLockOrLease(key) && (selector !== null || !isVersionIndex(key));
+      key !== RESTORE_MARKER && !isOmitted(key) && (selector !== null || !isVersionIndex(key));
     for await (const cells of streamCells(at, bucket, selector, { signal })) {
       if (cells === null) return refuseUnanswered(at, bucket);
       const keys = cells.filter(([key, cell]) => cell.live && isWanted(key)).map(([key]) => key);

@@ -4,6 +4,9 @@
  */
 import { termToText } from '../../runtime/internal.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
+import { actorPrefix, nextDueMs, type StoredActor } from '../coordination/actors/record.ts';
+import { wakeupPrefix } from '../coordination/actors/wakeups.ts';
+import { decodeValue } from '../key.ts';
 import { untilKnown } from '../server/until-known.ts';
 import { nodeError } from '../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
@@ -40,7 +43,9 @@ export async function restoreBackup(
     onProgress(counts.restored + counts.expired + counts.conflicting);
   };
   await forEachEntry(backup, async (entry) => {
-    if (entry.parent === null) count(await create(entry, null, signal));
+    if (entry.parent !== null) return;
+    count(await create(entry, null, signal));
+    if (entry.key.startsWith(actorPrefix())) await createWakeup(entry, signal);
   });
   // A child can precede its parent in the file, so each pass creates at least one more generation.
   for (let hasCreated = true; hasCreated;) {
@@ -88,6 +93,18 @@ async function create(entry: BackupEntry, parent: Cell | null, signal: AbortSign
     signal,
   );
   return outcome.kind === 'applied' || matches(outcome.cell, entry) ? 'restored' : 'conflicting';
+}
+
+/**
+ * Creates the wake-up register of an actor that has been restored. A copy of the old register would not do:
+ *
+ * - The backup reads the actor, its timer runs, and the register is deleted. The restored timer would never run.
+ * - The register is restored first, and a host wakes the actor. Its empty record would block the restored one.
+ */
+async function createWakeup(actor: BackupEntry, signal: AbortSignal): Promise<void> {
+  const dueMs = nextDueMs(decodeValue(actor.value) as StoredActor);
+  const key = wakeupPrefix() + actor.key.slice(actorPrefix().length);
+  if (dueMs !== Infinity) await create({ ...actor, key, value: termToText(dueMs) }, null, signal);
 }
 
 /**

@@ -31,6 +31,10 @@ export function wakeupKey(type: string, key: string): RegisterKey {
   return registerKey(type, SPACE, type, key);
 }
 
+export function wakeupPrefix(type?: string): RegisterKey {
+  return prefixOf(SPACE, type);
+}
+
 export class Wakeups {
   readonly #host: WakeupHost;
   /** An entry stays until its wake-up is sent. */
@@ -77,7 +81,7 @@ export class Wakeups {
   async #list(): Promise<number> {
     const { at, type } = this.#host;
     let count = 0;
-    for await (const found of registersAt(at).list(prefixOf(SPACE, type))) {
+    for await (const found of registersAt(at).list(wakeupPrefix(type))) {
       const key = nameInKey(found.key) as string;
       if (this.#host.isResponsibleFor(key)) this.add(key, found.value as number);
       count += 1;

@@ -110,6 +110,23 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   await until(async () => (await target.run(areGone)) === true, 'bound keys to end with their parents');
 });
 
+test('a restore derives the wake-ups of actors from their timers', async (context) => {
+  const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
+  const file = join(source.machine.folder, 'backup');
+  const registerAlarms = (ring: string): string => `globalThis.alarms = actors('alarm', class extends Actor {
+    state = { hasRung: false };
+    set() { this.after('ring', 200, 'ring'); }
+    ring() { ${ring}; }
+  });`;
+  await source.run(`${registerAlarms('this.set()')} await alarms.get('anna').set();`);
+  await succeed(source, 'backup', file);
+  assert.doesNotMatch(readFileSync(file, 'utf8'), /\$wakeup/);
+
+  await succeed(target, 'restore', file);
+  await target.run(registerAlarms('this.state.hasRung = true'));
+  await target.run(`for await (const { hasRung } of alarms.watch('anna')) if (hasRung) break;`);
+});
+
 test('a backup fails if no node runs a bucket, unless that bucket may be skipped', async (context) => {
   const cluster = await startCluster(context);
   const file = join(cluster.machine.folder, 'backup');
