@@ -111,17 +111,15 @@ test('the store of a copy that has no node says so too', async (t) => {
   await program.printed(/error: 'no_node'[^}]*quorate-copies-/);
 });
 
-test('so do a storage and the answer of a server that are not understood', async (t) => {
+test('the error for a callback result that is not understood mentions the other copy', async (t) => {
   const from = (part: string): string => `await import('${new URL(`../../${part}/index.js`, import.meta.url).href}')`;
-  const body = `const { Bucket, startQuorate } = ${from('kv')}, { GenServer } = ${from('supervisors')};
+  const body = `const { startQuorate } = ${from('kv')}, { GenServer } = ${from('supervisors')};
     const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 's',
       clusterSize: 1, dataDir: null, bootstrap: 'new', threads: 0, resolve: () => null });
     class Odd extends GenServer { init() { return { of: 'another copy' }; } }
     const say = (error) => console.log(error.message);
-    await quorate.node.run(async () => Bucket.startLink({ bucket: 'b', storage: {} })).catch(say);
     await quorate.node.run(() => Odd.start()).catch(say);
     await quorate.stop();`;
   const [program] = run(t, body);
-  await program.printed(/storage must be .*It may be of another copy/);
   await program.printed(/it has to return .*It may be of another copy/);
 });

@@ -3,7 +3,7 @@ import { isDown, isTuple, type Pid, type Self } from '../../../runtime/index.ts'
 import { innerOf, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
 import { noQuorum, type StoreError } from '../../errors.ts';
-import { standInName } from '../../server/bucket-names.ts';
+import { proposerName, standInName } from '../../server/bucket-names.ts';
 import { castTerm, STOPPING } from '../../server/cast.ts';
 import { markInternal, sleepInProcess } from '../../server/processes.ts';
 import { isText, object } from '../../server/shape.ts';
@@ -40,11 +40,13 @@ const RECONNECT_MS = 20;
 /** The server enforces the timeouts of operations. This is added for the case that its thread is blocked. */
 const CALL_GRACE_MS = 1000;
 
+const SERVICE_NAMES = [LOCK_SERVER, proposerName(LOCK_BUCKET), standInName(LOCK_BUCKET)];
+
 const clients: WeakMap<Scheduler, ServiceClient> = new WeakMap();
 
-/** Whether the node has a lock server, or will have one again when its system thread has restarted. */
+/** Whether the node has a lock server, or will have one again when the server or the system thread has restarted. */
 export function isServiceExpected(at: Scheduler): boolean {
-  return (at.whereis(LOCK_SERVER) ?? at.whereis(standInName(LOCK_BUCKET))) !== undefined;
+  return SERVICE_NAMES.some((name) => at.whereis(name) !== undefined);
 }
 
 export function noServiceError(at: Scheduler): StoreError {
@@ -77,6 +79,11 @@ export class ServiceClient {
     this.#at = at;
     this.#server = at.whereis(LOCK_SERVER);
     this.#pid = at.spawn((self) => this.#run(self));
+    // The node may stop before the process has started.
+    onAbort(at.find(this.#pid)?.signal, () => {
+      clients.delete(at);
+      this.#disconnect('closed');
+    });
   }
 
   open(request: OpenChannel, listener: Opened['listener']): Channel {
@@ -111,10 +118,6 @@ export class ServiceClient {
   async #run(self: Self): Promise<void> {
     markInternal(self);
     innerOf(self).duty = 'servant';
-    onAbort(self.signal, () => {
-      clients.delete(this.#at);
-      this.#disconnect('closed');
-    });
     do {
       if (this.#server !== undefined) await this.#receiveUntilDown(self, this.#server);
       await sleepInProcess(self, RECONNECT_MS);

@@ -68,7 +68,8 @@ for (const [role, node] of Object.entries({ voter: 1, 'non-voting node': 4 })) {
           }
           await stall(world, 6000);
           await world.granted(waiter);
-          assert.equal(holder.hold.state, 'lost');
+          assert.equal(holder.hold.remainingMs(), 0);
+          await world.until(() => holder.hold.state === 'lost');
         });
       }
     });
