@@ -100,7 +100,7 @@ export class Wakeups {
       let sent = 0;
       for (; sent < batchMax && this.#inFlight < wakeupsPerSecond && this.#due.first !== undefined; sent++)
         this.#send(this.#due.shift() as string);
-      await pause(at.env, sent === 0 ? PACE_MS : (1000 * sent) / wakeupsPerSecond);
+      await pause(at.env, sent === 0 ? PACE_MS : (1000 * sent) / wakeupsPerSecond, signal);
     }
     this.#isSending = false;
   }

@@ -3,6 +3,7 @@ import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import type { ChangeHint, RegisterKey, Versioned } from '../../backends/registers.ts';
 import { asStoreError, type StoreError } from '../../errors.ts';
 import { pause } from '../../server/waiting.ts';
+import { coordinationError } from '../error-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
 import { clientAt } from '../service/client.ts';
 import { registersAt } from '../service/remote-registers.ts';
@@ -53,14 +54,10 @@ class Feed {
   constructor(at: Scheduler, key: RegisterKey) {
     const unsubscribe = clientAt(at).subscribe({ kind: 'subscribe', prefix: key }, (event) => {
       if (event.kind === 'hint') this.#onHint(event.hint);
-      // The node has stopped, so the next read fails at once and ends the watchers.
-      else if (event.kind === 'closed') this.#nextRead.abort();
+      else if (event.kind === 'closed') this.#fail(coordinationError('lock_service_ended', 'not-applied', {}));
     });
     onAbort(this.#closing.signal, unsubscribe);
-    this.#keepReading(at, key).catch((error: unknown) => {
-      this.error = asStoreError(error);
-      this.#notify();
-    });
+    this.#keepReading(at, key).catch((error: unknown) => this.#fail(asStoreError(error)));
   }
 
   /** Returns the number of the first read that includes the writes that have finished before this call. */
@@ -74,9 +71,19 @@ class Feed {
   leave(listener: () => void): boolean {
     this.#listeners.delete(listener);
     if (this.#listeners.size > 0) return false;
+    this.#close();
+    return true;
+  }
+
+  #fail(error: StoreError): void {
+    this.error ??= error;
+    this.#close();
+    this.#notify();
+  }
+
+  #close(): void {
     this.#closing.abort();
     this.#nextRead.abort();
-    return true;
   }
 
   /** A missing register has no version, so a hint that follows it may be older than the deletion. */
