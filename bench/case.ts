@@ -31,15 +31,13 @@ export interface Variant {
   run(size: Size): Promise<Samples>;
 }
 
-/** What is to be reached: a figure of one variant, as a ratio to another's when `to` is given. */
-export interface Goal {
+/** A figure of one variant, divided by the same figure of another variant. */
+export interface Ratio {
   readonly figure: string;
   readonly of: string;
-  readonly to?: string;
-  /** Figure of the anchor, when it has another name there. */
+  readonly to: string;
+  /** The figure of `to`, when it has another name there. */
   readonly toFigure?: string;
-  readonly atLeast?: number;
-  readonly atMost?: number;
 }
 
 export interface BenchCase {
@@ -48,7 +46,7 @@ export interface BenchCase {
   readonly about: string;
   readonly figures: Readonly<Record<string, Unit>>;
   readonly variants: readonly Variant[];
-  readonly goals: readonly Goal[];
+  readonly ratios?: readonly Ratio[];
   /** How often each variant runs, each time in a new process; default 3. */
   readonly passes?: number;
 }

@@ -2,12 +2,12 @@
  * Two reports side by side, by their ratios: absolute figures of different runs cannot be compared. A ratio has changed
  * when the quartiles of then and now do not meet.
  */
-import type { GoalResult } from './harness.ts';
-import { nameGoal, significant, type Report } from './report.ts';
+import type { RatioResult } from './harness.ts';
+import { nameRatio, significant, type Report } from './report.ts';
 
 export interface RatioChange {
   readonly case: string;
-  readonly goal: string;
+  readonly ratio: string;
   readonly before: number;
   readonly now: number;
   /** now / before */
@@ -18,29 +18,29 @@ export interface RatioChange {
 export function compareReports(before: Report, now: Report): RatioChange[] {
   return now.cases.flatMap((result) => {
     const former = before.cases.find(({ name }) => name === result.name);
-    return result.goals.flatMap((goal) => {
-      const then = former?.goals.find((candidate) => nameGoal(candidate) === nameGoal(goal));
-      return then === undefined ? [] : [compareGoal(result.name, then, goal)];
+    return result.ratios.flatMap((ratio) => {
+      const then = former?.ratios.find((candidate) => nameRatio(candidate) === nameRatio(ratio));
+      return then === undefined ? [] : [compareRatio(result.name, then, ratio)];
     });
   });
 }
 
-function compareGoal(name: string, then: GoalResult, goal: GoalResult): RatioChange {
+function compareRatio(name: string, then: RatioResult, ratio: RatioResult): RatioChange {
   return {
     case: name,
-    goal: nameGoal(goal),
+    ratio: nameRatio(ratio),
     before: then.median,
-    now: goal.median,
-    change: goal.median / then.median,
-    changed: goal.low > then.high || goal.high < then.low,
+    now: ratio.median,
+    change: ratio.median / then.median,
+    changed: ratio.low > then.high || ratio.high < then.low,
   };
 }
 
 export function formatComparison(changes: readonly RatioChange[]): string {
   if (changes.length === 0) return 'The two reports have no ratio in common.\n';
-  const lines = changes.map(({ case: name, goal, before, now, change, changed }) => {
+  const lines = changes.map(({ case: name, ratio, before, now, change, changed }) => {
     const verdict = changed ? '' : ' (within the spread)';
-    return `${name}: ${goal}: ${significant(before)} -> ${significant(now)}, x ${significant(change)}${verdict}`;
+    return `${name}: ${ratio}: ${significant(before)} -> ${significant(now)}, x ${significant(change)}${verdict}`;
   });
   return `${lines.join('\n')}\n`;
 }
@@ -54,7 +54,7 @@ export function readReport(text: string, file: string): Report {
     throw new Error(`${file} is not JSON; take a file that --json printed`, { cause });
   }
   const report = value as Partial<Report> | null;
-  if (report?.format !== 1 || !Array.isArray(report.cases))
-    throw new Error(`${file} is not a report of --json, format 1`);
+  if (report?.format !== 2 || !Array.isArray(report.cases))
+    throw new Error(`${file} is not a report of --json, format 2`);
   return report as Report;
 }

@@ -4,7 +4,7 @@
  */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { BenchCase, Goal, Samples, Unit, Variant } from './case.ts';
+import type { BenchCase, Ratio, Samples, Unit, Variant } from './case.ts';
 import type { ChildReport } from './child.ts';
 import { medianOf, summarize, type Summary } from './statistics.ts';
 
@@ -20,15 +20,13 @@ export interface VariantResult {
   readonly error: string | null;
 }
 
-export interface GoalResult extends Goal, Summary {
-  readonly met: boolean;
-}
+export type RatioResult = Ratio & Summary;
 
 export interface CaseResult {
   readonly name: string;
   readonly about: string;
   readonly variants: readonly VariantResult[];
-  readonly goals: readonly GoalResult[];
+  readonly ratios: readonly RatioResult[];
 }
 
 export interface RunOptions {
@@ -63,7 +61,7 @@ export async function runCase(benchCase: BenchCase, options: RunOptions): Promis
       missing: missing.get(name) ?? null,
       error: errors.get(name) ?? null,
     })),
-    goals: benchCase.goals.flatMap((goal) => evaluateGoal(goal, samples) ?? []),
+    ratios: (benchCase.ratios ?? []).flatMap((ratio) => evaluateRatio(ratio, samples) ?? []),
   };
 }
 
@@ -82,19 +80,16 @@ function summarizeFigures(passes: readonly Samples[], units: BenchCase['figures'
 }
 
 /** Null when a side of it did not run. */
-export function evaluateGoal(goal: Goal, samples: ReadonlyMap<string, readonly Samples[]>): GoalResult | null {
-  const ours = samples.get(goal.of) ?? [];
-  const anchors = goal.to === undefined ? null : (samples.get(goal.to) ?? []);
+export function evaluateRatio(ratio: Ratio, samples: ReadonlyMap<string, readonly Samples[]>): RatioResult | null {
+  const ours = samples.get(ratio.of) ?? [];
+  const anchors = samples.get(ratio.to) ?? [];
   const values: number[] = [];
   for (const [pass, own] of ours.entries()) {
-    const value = medianOf(own[goal.figure] ?? []);
-    const anchor = anchors === null ? 1 : medianOf(anchors[pass]?.[goal.toFigure ?? goal.figure] ?? []);
+    const value = medianOf(own[ratio.figure] ?? []);
+    const anchor = medianOf(anchors[pass]?.[ratio.toFigure ?? ratio.figure] ?? []);
     if (Number.isFinite(value / anchor)) values.push(value / anchor);
   }
-  if (values.length === 0) return null;
-  const summary = summarize(values);
-  const met = summary.median >= (goal.atLeast ?? -Infinity) && summary.median <= (goal.atMost ?? Infinity);
-  return { ...goal, ...summary, met };
+  return values.length === 0 ? null : { ...ratio, ...summarize(values) };
 }
 
 function runInChild(caseName: string, variantName: string, smoke: boolean): Promise<ChildReport> {

@@ -1,19 +1,22 @@
 /**
  * `npm run bench`: measures, prints results to stdout and progress to stderr. Exit code 2 for a wrong command line, 1
- * when a variant failed; a goal that is missed is shown and fails nothing.
+ * when a variant failed.
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';
+import type { BenchCase } from './case.ts';
 import { benchCases } from './cases/index.ts';
 import { compareReports, formatComparison, readReport } from './compare.ts';
 import { runCase, type CaseResult } from './harness.ts';
 import { describeUsage, isChosen, parseOptions, UsageError, type BenchOptions } from './options.ts';
 import { formatReport, isDisturbed, type Report } from './report.ts';
+import { renderResults, saveResults } from './results/files.ts';
+import { resultCases } from './results/rows.ts';
 import { formatSummary, selectHeadlines } from './summary.ts';
 
 const caseNames = benchCases.map(({ name }) => name);
 
-async function measure({ names, summary, smoke }: BenchOptions): Promise<Report> {
+async function measure(chosen: readonly BenchCase[], smoke: boolean): Promise<Report> {
   const startedAt = performance.now();
   const loadBefore = loadavg()[0] as number;
   const cpus = availableParallelism();
@@ -21,7 +24,6 @@ async function measure({ names, summary, smoke }: BenchOptions): Promise<Report>
     process.stderr.write(`the machine is busy: load average ${loadBefore.toFixed(1)} on ${cpus} cores\n`);
   }
   const cases: CaseResult[] = [];
-  const chosen = summary ? selectHeadlines(benchCases) : benchCases.filter(({ name }) => isChosen(name, names));
   for (const [index, benchCase] of chosen.entries()) {
     const result = await runCase(benchCase, {
       smoke,
@@ -34,21 +36,23 @@ async function measure({ names, summary, smoke }: BenchOptions): Promise<Report>
     cases.push(result);
   }
   const elapsedMs = Math.round(performance.now() - startedAt);
-  return { format: 1, node: process.version, cpus, loadBefore, smoke, elapsedMs, cases };
+  return { format: 2, node: process.version, cpus, loadBefore, smoke, elapsedMs, cases };
 }
 
 async function main(args: readonly string[]): Promise<number> {
   const options = parseOptions(args, caseNames);
   if (options.help) process.stdout.write(describeUsage(caseNames));
   else if (options.list) process.stdout.write(`${caseNames.join('\n')}\n`);
-  else return run(options);
+  else if (options.render) await renderResults();
+  else return options.results ? runResults(options.smoke) : run(options);
   return 0;
 }
 
 async function run(options: BenchOptions): Promise<number> {
   const { compare } = options;
   const before = compare === null ? null : readReport(readFileSync(compare, 'utf8'), compare);
-  const report = await measure(options);
+  const chosen = options.summary ? selectHeadlines() : benchCases.filter(({ name }) => isChosen(name, options.names));
+  const report = await measure(chosen, options.smoke);
   const changes = before === null ? null : compareReports(before, report);
   if (options.json)
     process.stdout.write(`${JSON.stringify(changes === null ? report : { ...report, changes }, null, 2)}\n`);
@@ -56,7 +60,22 @@ async function run(options: BenchOptions): Promise<number> {
     process.stdout.write(options.summary ? formatSummary(report) : formatReport(report));
     if (changes !== null) process.stdout.write(`\n${formatComparison(changes)}`);
   }
-  return report.cases.some(({ variants }) => variants.some(({ error }) => error !== null)) ? 1 : 0;
+  return hasFailed(report) ? 1 : 0;
+}
+
+async function runResults(smoke: boolean): Promise<number> {
+  const cases = resultCases();
+  const missing = new Set(cases.flatMap(({ variants }) => variants.flatMap((variant) => variant.missing?.() ?? [])));
+  if (missing.size > 0) throw new Error(`--results needs every peer: ${[...missing].join('; ')}`);
+  const report = await measure(cases, smoke);
+  process.stdout.write(formatReport(report));
+  if (hasFailed(report)) return 1;
+  process.stdout.write(`Wrote ${await saveResults(report)}\n`);
+  return 0;
+}
+
+function hasFailed(report: Report): boolean {
+  return report.cases.some(({ variants }) => variants.some(({ error }) => error !== null));
 }
 
 main(process.argv.slice(2)).then(

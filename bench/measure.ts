@@ -2,8 +2,8 @@
 import { Bench } from 'tinybench';
 import type { Size } from './case.ts';
 
-const TIME_MS = 250;
-const WARMUP_MS = 200;
+export const TIME_MS = 2000;
+const WARMUP_MS = 2000;
 
 /** Runs `batch`, which does `operations` operations, again and again; operations per second of each run. */
 export async function measureRate(

@@ -1,11 +1,10 @@
 /** The command line: one table, from which both the parser and the usage come. */
 import { parseArgs } from 'node:util';
 
-const WITH_PEERS = ['kv/durable', 'kv/killed'];
-
 const OPTIONS = {
-  all: { type: 'boolean', about: 'run every case (about half an hour)' },
-  peers: { type: 'boolean', about: `compare the store with etcd and Gryadka: runs ${WITH_PEERS.join(' and ')}` },
+  all: { type: 'boolean', about: 'run every case (about an hour)' },
+  results: { type: 'boolean', about: 'run the comparison with other systems (about 10 minutes), then --render' },
+  render: { type: 'boolean', about: 'write RESULTS.md, its chart and the table in the README from results.json' },
   json: { type: 'boolean', about: 'print one JSON document instead of a table' },
   smoke: { type: 'boolean', about: 'use tiny workloads to check that the cases run; the figures are meaningless' },
   compare: { type: 'string', about: 'compare the ratios with an earlier --json report (needs a CASE or --all)' },
@@ -17,6 +16,8 @@ export interface BenchOptions {
   readonly names: readonly string[];
   /** True when no case was chosen, so that only the headline variants run. */
   readonly summary: boolean;
+  readonly results: boolean;
+  readonly render: boolean;
   readonly json: boolean;
   readonly smoke: boolean;
   readonly list: boolean;
@@ -36,14 +37,19 @@ export function parseOptions(args: readonly string[], caseNames: readonly string
       `there is no case ${name}; the cases are ${caseNames.join(', ')}, or the part before the slash`,
     );
   }
-  const names = values.all === true ? caseNames : [...positionals, ...(values.peers === true ? WITH_PEERS : [])];
+  const names = values.all === true ? caseNames : positionals;
   const summary = names.length === 0;
   if (summary && values.compare !== undefined) {
     throw new UsageError('--compare needs a case or --all, because the default run measures no ratios');
   }
+  if (!summary && (values.results === true || values.render === true)) {
+    throw new UsageError('--results and --render cover a fixed set of cases, so omit the case names and --all');
+  }
   return {
     names,
     summary,
+    results: values.results ?? false,
+    render: values.render ?? false,
     json: values.json ?? false,
     smoke: values.smoke ?? false,
     list: values.list ?? false,
@@ -66,7 +72,8 @@ function parse(args: readonly string[]): ReturnType<typeof parseTable> {
 function parseTable(args: readonly string[]): {
   values: {
     all?: boolean;
-    peers?: boolean;
+    results?: boolean;
+    render?: boolean;
     json?: boolean;
     smoke?: boolean;
     compare?: string;
@@ -94,8 +101,8 @@ export function describeUsage(caseNames: readonly string[]): string {
     'Without arguments, measures Paxos round throughput on three local nodes and a few other common operations.',
     'That run takes about a minute and needs only Node.js.',
     '',
-    'With case names or --all, runs every variant of those cases, including the comparisons with Erlang, Redis and',
-    'etcd if they are installed. Results go to stdout and progress goes to stderr.',
+    'With case names or --all, runs every variant of those cases, including the comparisons with Erlang, Redis,',
+    'Postgres and etcd if they are installed. Results go to stdout and progress goes to stderr.',
     '',
     ...options,
     '',

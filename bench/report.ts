@@ -1,10 +1,10 @@
 /** Results as a table for people and as JSON for machines. Pure. */
 import type { Unit } from './case.ts';
-import type { CaseResult, FigureResult, GoalResult } from './harness.ts';
+import type { CaseResult, FigureResult, RatioResult } from './harness.ts';
 
 export interface Report {
   /** Grows when the shape changes. */
-  readonly format: 1;
+  readonly format: 2;
   readonly node: string;
   readonly cpus: number;
   /** Programs that ran or wanted to run in the minute before, on average. */
@@ -46,7 +46,7 @@ function formatCase(result: CaseResult): string[] {
     else if (error !== null) lines.push(`${label}FAILED: ${error}`);
     else lines.push(...formatFigures(label, figures));
   }
-  for (const goal of result.goals) lines.push(`  -> ${formatGoal(goal)}`);
+  for (const ratio of result.ratios) lines.push(`  -> ${formatRatio(ratio)}`);
   return lines;
 }
 
@@ -80,22 +80,18 @@ export function formatValue(value: number, unit: Unit): string {
   return `${significant(value)} /s`;
 }
 
-/** `spawn / beam rate: x 1.42 [1.40 .. 1.45], to reach >= 1.3: yes` */
-export function formatGoal(goal: GoalResult): string {
-  const what = nameGoal(goal);
-  const times = goal.to === undefined ? '' : 'x ';
-  const value = `${times}${significant(goal.median)} [${significant(goal.low)} .. ${significant(goal.high)}]`;
-  const limits = [
-    ...(goal.atLeast === undefined ? [] : [`>= ${goal.atLeast}`]),
-    ...(goal.atMost === undefined ? [] : [`<= ${goal.atMost}`]),
-  ];
-  if (limits.length === 0) return `${what}: ${value}`;
-  return `${what}: ${value}, to reach ${limits.join(' and ')}: ${goal.met ? 'yes' : 'NO'}`;
+/** `spawn / beam rate: x 1.42 [1.40 .. 1.45]` */
+export function formatRatio(ratio: RatioResult): string {
+  return `${nameRatio(ratio)}: x ${significant(ratio.median)} [${significant(ratio.low)} .. ${significant(ratio.high)}]`;
 }
 
-/** What tells a goal from the others of its case. */
-export function nameGoal({ figure, of, to, toFigure }: Pick<GoalResult, 'figure' | 'of' | 'to' | 'toFigure'>): string {
-  if (to === undefined) return `${of} ${figure}`;
+/** What tells a ratio from the others of its case. */
+export function nameRatio({
+  figure,
+  of,
+  to,
+  toFigure,
+}: Pick<RatioResult, 'figure' | 'of' | 'to' | 'toFigure'>): string {
   return toFigure === undefined ? `${of} / ${to} ${figure}` : `${of} ${figure} / ${to} ${toFigure}`;
 }
 

@@ -1,49 +1,32 @@
 /**
  * The default run of `npm run bench`: a few headline variants that need only Node.js, printed as one table.
  *
- * A variant that starts a cluster takes about six seconds per pass. Keep the total under a minute on two cores.
+ * A variant that starts a cluster takes about 14 seconds. Keep the total near a minute on two cores.
  */
 import type { BenchCase } from './case.ts';
+import { selectVariants } from './cases/index.ts';
 import type { CaseResult, VariantResult } from './harness.ts';
+import { LEVELS } from './load/levels.ts';
 import { formatFooter, significant, type Report } from './report.ts';
 
 interface Headline {
   readonly caseName: string;
   readonly operation: string;
-  /** Maps the name of each variant that runs to the setup that the table shows for it. */
-  readonly setups: Readonly<Record<string, string>>;
+  readonly variant: string;
+  readonly setup: string;
   /** The numbers of concurrent requests to show. Omitted when a case has one caller and measures only a rate. */
   readonly levels?: readonly number[];
-  readonly passes: number;
 }
 
-const DEFAULTS = { 'quorate, default options': '3 nodes, default options' };
-const IN_MEMORY = '3 nodes, memory, threads: 0';
+const DEFAULTS = { variant: 'quorate', setup: '3 nodes, default options', levels: LEVELS };
+const IN_MEMORY = { variant: 'quorate, memory, one thread', setup: '3 nodes, memory, threads: 0', levels: LEVELS };
 
 const HEADLINES: readonly Headline[] = [
-  {
-    caseName: 'kv/durable',
-    operation: 'Paxos round (put)',
-    setups: { ...DEFAULTS, 'quorate, one thread': '3 nodes, disk, threads: 0' },
-    levels: [256, 1],
-    passes: 1,
-  },
-  {
-    caseName: 'kv/put',
-    operation: 'Paxos round (put)',
-    setups: { 'quorate, one thread': IN_MEMORY },
-    levels: [256, 1],
-    passes: 1,
-  },
-  { caseName: 'kv/read', operation: 'Linearizable get', setups: DEFAULTS, levels: [256, 1], passes: 1 },
-  {
-    caseName: 'locks/cycles',
-    operation: 'Lock and unlock',
-    setups: { ...DEFAULTS, quorate: IN_MEMORY },
-    levels: [16, 1],
-    passes: 1,
-  },
-  { caseName: 'otp/call/1', operation: 'GenServer.call', setups: { quorate: '1 node, threads: 0' }, passes: 2 },
+  { caseName: 'kv/durable', operation: 'Paxos round (put)', ...DEFAULTS },
+  { caseName: 'kv/put', operation: 'Paxos round (put)', ...IN_MEMORY },
+  { caseName: 'kv/read', operation: 'Linearizable get', ...DEFAULTS },
+  { caseName: 'locks/cycles', operation: 'Lock and unlock', ...DEFAULTS },
+  { caseName: 'otp/call/1', operation: 'GenServer.call', variant: 'quorate', setup: '1 node, default options' },
 ];
 
 const HEADER = ['operation', 'setup', 'in flight', 'ops/s', 'p50 ms', 'p99 ms'];
@@ -54,16 +37,12 @@ const NOTES = [
   'Each node is an OS process on this machine, and the first node also generates the load.',
   'Every put writes a new key. By default, each node syncs it to the temporary directory before it replies.',
   'With threads: 0 the caller shares a thread with the sockets and the store, and implicitSelf is false.',
-  'For all cases and comparisons, use --all.',
+  'To compare with etcd, Postgres, Redis and the BEAM, see bench/RESULTS.md. For all cases, use --all.',
 ];
 
 /** Returns the headline cases, each reduced to the variants that the table shows. */
-export function selectHeadlines(cases: readonly BenchCase[]): BenchCase[] {
-  return HEADLINES.map(({ caseName, setups, passes }) => {
-    const found = cases.find(({ name }) => name === caseName);
-    if (found === undefined) throw new Error(`The summary names the unknown case ${caseName}.`);
-    return { ...found, variants: found.variants.filter(({ name }) => name in setups), goals: [], passes };
-  });
+export function selectHeadlines(): BenchCase[] {
+  return HEADLINES.map(({ caseName, variant }) => selectVariants(caseName, [variant], 1));
 }
 
 export function formatSummary(report: Report): string {
@@ -78,9 +57,9 @@ export function formatSummary(report: Report): string {
 }
 
 function rowsOfCase({ name, variants }: CaseResult): string[][] {
-  const { operation, setups, levels } = HEADLINES.find(({ caseName }) => caseName === name) as Headline;
+  const { operation, setup, levels } = HEADLINES.find(({ caseName }) => caseName === name) as Headline;
   return variants.flatMap((variant) => {
-    const label = [operation, setups[variant.name] as string];
+    const label = [operation, setup];
     if (levels === undefined) return [[...label, '1', ...formatFigures(variant, '')]];
     return levels.map((level) => [...label, String(level), ...formatFigures(variant, `@${level}`)]);
   });

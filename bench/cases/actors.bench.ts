@@ -1,19 +1,16 @@
 /** Durable actors on three nodes with default options, in Paxos mode and in Postgres mode. */
-import { Pool } from 'pg';
 import { kv, type Actors } from '../../kv/index.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 import { GenServer } from '../../supervisors/index.ts';
-import type { BenchCase, Goal, Samples, Size, Variant } from '../case.ts';
+import type { BenchCase, Ratio, Samples, Size, Variant } from '../case.ts';
 import { DEFAULTS, memberName, startCluster, type Cluster } from '../load/cluster.ts';
 import { registerCounters, type Counter } from '../load/counters.ts';
-import { LoadDriver, type Load, type Request } from '../load/drive.ts';
-import { missingPostgres, startPostgres } from '../load/postgres.ts';
+import { driveWarm, type Load } from '../load/drive.ts';
+import { CALLERS } from '../load/levels.ts';
+import { missingPostgres, startPool, startPostgres } from '../load/postgres.ts';
 import { usedBytes } from '../measure.ts';
 
-const CALLERS = 64;
 const ACTIVE = 10_000;
-const WARMUP_MS = 2000;
-const MEASURE_MS = 3000;
 const [PAXOS, POSTGRES, ROW] = ['quorate', 'quorate, on Postgres', 'Postgres row'];
 
 interface Setup {
@@ -51,16 +48,10 @@ async function findKeys(counters: Actors<Counter>, hosts: number): Promise<Map<s
   return find();
 }
 
-async function drive(size: Size, callers: number, request: Request): Promise<Load> {
-  const driver = new LoadDriver(request, size);
-  await driver.warmUp(callers, WARMUP_MS);
-  return driver.drive(callers, MEASURE_MS);
-}
-
 /** Fails unless every call has incremented the counter exactly once. */
 async function driveCounter(size: Size, callers: number, increment: () => Promise<number | undefined>): Promise<Load> {
   let calls = 0;
-  const load = await drive(size, callers, () => (calls++, increment()));
+  const load = await driveWarm(size, callers, () => (calls++, increment()));
   const count = await increment();
   if (count !== calls + 1) throw new Error(`the counter is at ${count} after ${calls + 1} calls`);
   return load;
@@ -75,8 +66,8 @@ function driveActor({ size, counters, keys }: Setup, callers: number): Promise<L
 function postgresRow(callers: number, toSamples: (load: Load) => Samples): Variant {
   const update = { name: 'increment', text: 'UPDATE counters SET count = count + 1 WHERE id = 1 RETURNING count' };
   const run = async (size: Size): Promise<Samples> => {
-    const pool = new Pool({ connectionString: await startPostgres(), max: callers });
-    await pool.query('CREATE TABLE counters (id int PRIMARY KEY, count int); INSERT INTO counters VALUES (1, 0)');
+    const pool = await startPool('counters (id int PRIMARY KEY, count int)');
+    await pool.query('INSERT INTO counters VALUES (1, 0)');
     const load = await driveCounter(
       size,
       callers,
@@ -98,8 +89,8 @@ async function measureWrite(setup: Setup): Promise<Samples> {
 }
 
 async function measureActivation({ size, counters }: Setup): Promise<Samples> {
-  const sets = await drive(size, CALLERS, (i) => kv.set(`key ${i}`, i));
-  const activations = await drive(size, CALLERS, (i) => counters.get(`new ${i}`).increment());
+  const sets = await driveWarm(size, CALLERS, (i) => kv.set(`key ${i}`, i));
+  const activations = await driveWarm(size, CALLERS, (i) => counters.get(`new ${i}`).increment());
   return { rate: activations.rate, 'kv.set': sets.rate };
 }
 
@@ -140,8 +131,8 @@ async function measureFailover({ size, cluster, counters }: Setup): Promise<Samp
   return { recovery: [recoveryMs * 1000], failed: [keys.length - counts.length] };
 }
 
-function forBothModes(...goals: readonly Omit<Goal, 'of'>[]): Goal[] {
-  return [PAXOS, POSTGRES].flatMap((of) => goals.map((goal) => ({ ...goal, of })));
+function toRow(figure: string): Ratio[] {
+  return [PAXOS, POSTGRES].map((of) => ({ figure, of, to: ROW }));
 }
 
 const hotFigures = ({ rate, p50, p99 }: Load): Samples => ({ rate, p50: [p50], p99: [p99] });
@@ -155,29 +146,27 @@ export const actorCases: readonly BenchCase[] = [
       ...inBothModes(async (setup) => hotFigures(await driveActor(setup, CALLERS))),
       postgresRow(CALLERS, hotFigures),
     ],
-    goals: forBothModes({ figure: 'rate', to: ROW, atLeast: 5 }),
+    ratios: toRow('rate'),
   },
   {
     name: 'actors/write',
     about: 'median latency of a write with one caller, and its ratio to a kv.update plus a GenServer.call to that node',
     figures: { write: 'us', 'kv.update': 'us', 'GenServer.call': 'us', ratio: 'times' },
     variants: [...inBothModes(measureWrite), postgresRow(1, ({ p50 }) => ({ write: [p50] }))],
-    goals: forBothModes({ figure: 'ratio', atMost: 1.2 }, { figure: 'write', to: ROW }),
+    ratios: toRow('write'),
   },
   {
     name: 'actors/activation',
     about: 'first calls to new actors, each a write, 64 at a time; and kv.set of new keys',
     figures: { rate: 'per_s', 'kv.set': 'per_s' },
     variants: inBothModes(measureActivation),
-    goals: [PAXOS, POSTGRES].map((of) => ({ figure: 'rate', of, to: of, toFigure: 'kv.set', atLeast: 0.25 })),
+    ratios: [PAXOS, POSTGRES].map((of) => ({ figure: 'rate', of, to: of, toFigure: 'kv.set' })),
   },
   {
     name: 'actors/memory',
     about: 'heap per idle activation with 10,000 of them, on their hosts and on a node that only calls them',
     figures: { host: 'bytes', caller: 'bytes' },
     variants: inBothModes(measureMemory, { isHost: false }),
-    // The limit for the caller allows for noise. One map entry with its key would exceed it.
-    goals: forBothModes({ figure: 'host', atMost: 5000 }, { figure: 'caller', atMost: 40 }),
     passes: 1,
   },
   {
@@ -185,12 +174,6 @@ export const actorCases: readonly BenchCase[] = [
     about: 'one node is killed, and all 10,000 active actors are called at once: the time until the last reply',
     figures: { recovery: 'us', failed: 'count' },
     variants: inBothModes(measureFailover),
-    goals: [
-      // The limit is the default lease of the mode plus 5 s.
-      { figure: 'recovery', of: PAXOS, atMost: 10_000_000 },
-      { figure: 'recovery', of: POSTGRES, atMost: 20_000_000 },
-      ...forBothModes({ figure: 'failed', atMost: 0 }),
-    ],
     passes: 1,
   },
 ];

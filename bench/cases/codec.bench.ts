@@ -43,8 +43,8 @@ export const codecCase: BenchCase = {
     },
     { name: 'v8', run: (size) => measureCodec(size, ['reply', 42, 'hello'], (value) => deserialize(serialize(value))) },
   ],
-  goals: [
-    { figure: 'rate', of: 'quorate, one buffer', to: 'v8', atLeast: 8 },
+  ratios: [
+    { figure: 'rate', of: 'quorate, one buffer', to: 'v8' },
     { figure: 'rate', of: 'quorate, bytes of their own', to: 'v8' },
   ],
 };

@@ -4,12 +4,12 @@ import { missingBeam, runOnBeam } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
 
 const PROCESSES = 100_000;
-const ROUNDS = 3;
+const ROUNDS = 10;
 /** Until all of them wait. */
 const SETTLE_MS = 20;
 
 async function exitsOurs(size: Size, implicitSelf: boolean): Promise<Samples> {
-  const node = await LocalNode.start({ threads: 0, implicitSelf });
+  const node = await LocalNode.start({ implicitSelf });
   const count = size.of(PROCESSES, 20);
   const rate: number[] = [];
   // The first round warms up.
@@ -68,8 +68,8 @@ export const exitsCase: BenchCase = {
     { name: 'quorate, no implicit self', run: (size) => exitsOurs(size, false) },
     { name: 'beam', missing: missingBeam, run: exitsBeam },
   ],
-  goals: [
-    { figure: 'rate', of: 'quorate', to: 'beam', atLeast: 1 },
-    { figure: 'rate', of: 'quorate, no implicit self', to: 'beam', atLeast: 1 },
+  ratios: [
+    { figure: 'rate', of: 'quorate', to: 'beam' },
+    { figure: 'rate', of: 'quorate, no implicit self', to: 'beam' },
   ],
 };

@@ -12,16 +12,16 @@ import type { BenchCase, Samples, Size } from '../case.ts';
 import { CountingServer } from '../load/counting-server.ts';
 import { COOKIE, PEER_NAME } from '../load/dist-peer.ts';
 import { forkPeer } from '../load/fork-peer.ts';
-import { measureRate } from '../measure.ts';
+import { measureRate, TIME_MS } from '../measure.ts';
 
-const CALLS = 2000;
+/** In one batch, every caller makes this many calls. */
+const CALLS = 200;
 const MANY = 100;
-const ROUNDS = 12;
 
 /** Rates with one caller and with many. */
 async function callBoth(node: LocalNode, server: ServerRef, size: Size): Promise<Samples> {
   const rate = (callers: number): Promise<number[]> => {
-    const each = size.of(CALLS, callers) / callers;
+    const each = size.of(CALLS, 1);
     return measureRate(size, each * callers, async () => {
       const caller = (): Promise<void> =>
         node.run(async (self) => {
@@ -34,7 +34,7 @@ async function callBoth(node: LocalNode, server: ServerRef, size: Size): Promise
 }
 
 async function callThread(size: Size): Promise<Samples> {
-  const node = await LocalNode.start({ threads: 1, implicitSelf: false });
+  const node = await LocalNode.start();
   const server = await node.run((self) => CountingServer.start(undefined, { self, thread: 1 }));
   const samples = await callBoth(node, server, size);
   await node.stop();
@@ -42,12 +42,10 @@ async function callThread(size: Size): Promise<Samples> {
 }
 
 async function callNode(size: Size): Promise<Samples> {
-  const peer = await forkPeer('dist-peer.js', ['0']);
+  const peer = await forkPeer('dist-peer.js');
   const node = await LocalNode.start({
     name: 'bench@127.0.0.1',
     cookie: COOKIE,
-    threads: 0,
-    implicitSelf: false,
     resolve: () => ({ host: '127.0.0.1', port: peer.port }),
   });
   if (!(await node.connect(PEER_NAME))) throw new Error('the two nodes did not connect');
@@ -65,16 +63,23 @@ init(_) -> {ok, 0}.
 handle_call(N, _, Count) -> {reply, Count + N, Count + N}.
 handle_cast(_, Count) -> {noreply, Count}.
 serve() -> {ok, _} = gen_server:start({local, counter}, ?MODULE, [], []).
-near(Rounds, Calls, Many) ->
+near(Ms, Calls, Many) ->
     {ok, Server} = gen_server:start(?MODULE, [], []),
-    both(Server, Rounds, Calls, Many).
-far(Rounds, Calls, Many) ->
+    both(Server, Ms, Calls, Many).
+far(Ms, Calls, Many) ->
     Args = ["-setcookie", atom_to_list(erlang:get_cookie()), "-pa", filename:dirname(code:which(?MODULE))],
     {ok, _, Node} = peer:start(#{name => bench_peer, host => "127.0.0.1", args => Args}),
     erpc:call(Node, ?MODULE, serve, []),
-    both({counter, Node}, Rounds, Calls, Many).
-both(Server, Rounds, Calls, Many) ->
-    [[round_of(Server, N, Calls div N) || _ <- lists:seq(1, Rounds)] || N <- [1, Many]].
+    both({counter, Node}, Ms, Calls, Many).
+both(Server, Ms, Calls, Many) ->
+    Run = fun(N) -> rounds(Server, N, Calls, erlang:monotonic_time(millisecond) + Ms) end,
+    [begin _WarmUp = Run(N), Run(N) end || N <- [1, Many]].
+rounds(Server, Callers, Each, Deadline) ->
+    Micros = round_of(Server, Callers, Each),
+    case erlang:monotonic_time(millisecond) < Deadline of
+        true -> [Micros | rounds(Server, Callers, Each, Deadline)];
+        false -> [Micros]
+    end.
 round_of(Server, Callers, Each) ->
     Start = erlang:monotonic_time(),
     Started = [spawn_monitor(fun() -> calls(Server, Each) end) || _ <- lists:seq(1, Callers)],
@@ -87,14 +92,15 @@ calls(Server, N) -> gen_server:call(Server, 1), calls(Server, N - 1).
 /** As many schedulers as the machine has cores. */
 async function callBeam(size: Size, where: 'near' | 'far'): Promise<Samples> {
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
-  const calls = size.of(CALLS, MANY);
+  const calls = size.of(CALLS, 1);
   try {
     const options = where === 'far' ? ['-name', 'bench@127.0.0.1', '-setcookie', COOKIE] : [];
     const environment = { ERL_EPMD_PORT: String(epmd.port) };
-    const call = `${where}(${size.of(ROUNDS, 1)}, ${calls}, ${MANY})`;
+    const call = `${where}(${size.of(TIME_MS, 0)}, ${calls}, ${MANY})`;
     const [single, many] = (await runErlang(ERLANG, call, { options, environment })) as [number[], number[]];
-    const rates = (micros: readonly number[]): number[] => micros.map((each) => (calls * 1e6) / each);
-    return { single: rates(single), many: rates(many) };
+    const rates = (micros: readonly number[], callers: number): number[] =>
+      micros.map((each) => (callers * calls * 1e6) / each);
+    return { single: rates(single, 1), many: rates(many, MANY) };
   } finally {
     await epmd.close();
   }
@@ -105,9 +111,7 @@ function createCase(
   about: string,
   ours: (size: Size) => Promise<Samples>,
   where: 'near' | 'far',
-  atLeast?: number,
 ): BenchCase {
-  const limit = atLeast === undefined ? {} : { atLeast };
   return {
     name,
     about,
@@ -117,14 +121,14 @@ function createCase(
       { name: 'quorate', run: ours },
       { name: 'beam', missing: missingBeam, run: (size) => callBeam(size, where) },
     ],
-    goals: [
+    ratios: [
       { figure: 'single', of: 'quorate', to: 'beam' },
-      { figure: 'many', of: 'quorate', to: 'beam', ...limit },
+      { figure: 'many', of: 'quorate', to: 'beam' },
     ],
   };
 }
 
 export const farCallCases: readonly BenchCase[] = [
   createCase('otp/threads', 'GenServer.call across threads, 1 and 100 callers', callThread, 'near'),
-  createCase('otp/nodes', 'GenServer.call across nodes, 1 and 100 callers', callNode, 'far', 2),
+  createCase('otp/nodes', 'GenServer.call across nodes, 1 and 100 callers', callNode, 'far'),
 ];

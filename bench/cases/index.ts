@@ -38,3 +38,13 @@ export const benchCases: readonly BenchCase[] = [
   ...lockCases,
   ...actorCases,
 ];
+
+/** Returns a case that runs only the given variants. */
+export function selectVariants(caseName: string, names: readonly string[], passes: number): BenchCase {
+  const found = benchCases.find(({ name }) => name === caseName);
+  const variants = found?.variants.filter(({ name }) => names.includes(name));
+  if (found === undefined || variants?.length !== new Set(names).size) {
+    throw new Error(`There is no case ${caseName} with the variants ${names.join('; ')}.`);
+  }
+  return { ...found, variants, passes };
+}

@@ -1,7 +1,8 @@
 /** What whoever writes notices when one of the three servers is killed. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { BenchCase, Samples, Size } from '../case.ts';
-import { otherStores, startOurStore, type Store } from '../load/stores.ts';
+import { DEFAULTS } from '../load/cluster.ts';
+import { otherStores, startOurStore, type ReplicatedStore, type Store } from '../load/stores.ts';
 
 const WRITERS = 16;
 const BEFORE_MS = 2000;
@@ -9,7 +10,7 @@ const AFTER_MS = 8000;
 /** Who waits longer for an answer gives up, and goes on with the next one. */
 const PATIENCE_MS = 1000;
 
-async function driveKill(size: Size, start: () => Promise<Store>): Promise<Samples> {
+async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Promise<Samples> {
   const store = await start();
   const written: string[] = [];
   let [next, errors, silenceMs, lastMs] = [0, 0, 0, 0];
@@ -79,9 +80,9 @@ export const killedCase: BenchCase = {
     'one of three servers is killed (the leader, if there is one) while 16 write: the longest time without an answer, ' +
     'writes that were refused, and acknowledged ones that are gone',
   figures: { silence: 'us', errors: 'count', lost: 'count' },
-  variants: [{ name: 'quorate', run: (size) => driveKill(size, startOurStore) }, ...otherStores(driveKill)],
-  goals: [
-    { figure: 'lost', of: 'quorate', atMost: 0 },
-    { figure: 'silence', of: 'quorate', to: 'etcd' },
+  variants: [
+    { name: 'quorate', run: (size) => driveKill(size, () => startOurStore(DEFAULTS)) },
+    ...otherStores(driveKill),
   ],
+  ratios: [{ figure: 'silence', of: 'quorate', to: 'etcd' }],
 };

@@ -1,7 +1,7 @@
 /** A store that holds much: its memory, a member that comes back to it, and the end of many keys at once. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxosKV, type PutOptions } from '../../kv/index.ts';
-import type { BenchCase, Goal, Samples, Size } from '../case.ts';
+import type { BenchCase, Samples, Size } from '../case.ts';
 import { IN_MEMORY, memberName, startCluster, type ClusterShape } from '../load/cluster.ts';
 import { watchPauses } from '../load/pauses.ts';
 import { usedBytes } from '../measure.ts';
@@ -119,14 +119,6 @@ export const largeStoreCases: readonly BenchCase[] = [
       'their usual rate, and the longest pause of their node, also without its waits for a processor',
     figures: { each: 'bytes', votes: 'us', served: 'times', pause: 'us', own: 'us' },
     variants: returns,
-    goals: [
-      ...returns.slice(0, -1).map(({ name: of }): Goal => ({ figure: 'each', of, atMost: 400 })),
-      ...returns.flatMap(({ name: of }): Goal[] => [
-        { figure: 'votes', of, atMost: of === ON_DISK ? 10_000_000 : 30_000_000 },
-        { figure: 'served', of, atLeast: 0.5 },
-        { figure: 'pause', of, atMost: 20_000 },
-      ]),
-    ],
     passes: 1,
   },
   {
@@ -134,6 +126,5 @@ export const largeStoreCases: readonly BenchCase[] = [
     about: 'from the SIGKILL of a node until the 100,000 keys that were bound to it are gone',
     figures: { gone: 'us' },
     variants: [{ name: 'quorate', run: driveEnd }],
-    goals: [{ figure: 'gone', of: 'quorate', atMost: 5_000_000 }],
   },
 ];

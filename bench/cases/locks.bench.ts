@@ -1,38 +1,62 @@
-/** Locks that three processes agree on, next to redlock on three Redis and to three members of etcd. */
+/** Locks on three OS processes, next to etcd, Postgres and Redlock. */
 import type { BenchCase, Samples, Size, Variant } from '../case.ts';
 import { Paxtor, withLock } from '../../kv/index.ts';
-import { DEFAULTS, IN_MEMORY, startCluster } from '../load/cluster.ts';
-import { missingEtcd } from '../load/etcd.ts';
-import { driveLevels, figuresAt } from '../load/levels.ts';
+import { atom, tuple } from '../../runtime/index.ts';
 import {
+  DEFAULTS,
+  IN_MEMORY,
+  memberName,
+  startCluster,
+  THREADED_IN_MEMORY,
+  type ClusterShape,
+} from '../load/cluster.ts';
+import { driveWarm } from '../load/drive.ts';
+import { missingEtcd } from '../load/etcd.ts';
+import { CALLERS, driveLevels, LEVEL_FIGURES, levelRatios } from '../load/levels.ts';
+import { WAITERS } from '../load/lock-holder.ts';
+import {
+  startAdvisoryLocks,
   startBareRounds,
+  startBareWrites,
   startEtcdLocks,
   startOurs,
   startRedlock,
+  startRowLocks,
   type Ending,
+  type LockCycles,
   type LockService,
 } from '../load/locks.ts';
-import { missingRedis } from '../load/redis.ts';
+import { missingPostgres } from '../load/postgres.ts';
+import { DURABLE, missingRedis } from '../load/redis.ts';
+import { createUpdates } from '../load/updates.ts';
 import { measureLatency } from '../measure.ts';
 
-const OUTSTANDING = [1, 16];
-const WARMUP_MS = 1800;
-/** Cycles go round over so many locks. */
-const KEYS = 1000;
 const HAND_OVERS = 50;
 const WARMUP_HAND_OVERS = 2000;
-const WAITERS = [5, 500];
+const WAITERS_PER_NODE = 20;
+const CONTENTION_MS = 3000;
 const HELD = 100_000;
 
 type Start = () => Promise<LockService>;
 
 const ours: Start = () => startOurs(IN_MEMORY, 'exclusive');
 
-async function driveCycles(size: Size, start: Start): Promise<Samples> {
-  const service = await start();
-  const samples = await driveLevels(size, (i) => service.cycle(`lock ${i % KEYS}`), WARMUP_MS, OUTSTANDING);
-  await service.stop();
-  return samples;
+/** Every caller has its own key, so it never waits for a lock. */
+function cycles(name: string, start: () => Promise<LockCycles>, missing: Variant['missing'] = () => null): Variant {
+  const run = async (size: Size): Promise<Samples> => {
+    const service = await start();
+    const samples = await driveLevels(size, (_i, caller) => service.cycle(`lock ${caller}`, caller));
+    await service.stop();
+    return samples;
+  };
+  return { name, missing, run };
+}
+
+async function driveUpdates(size: Size, shape: ClusterShape, callers: number): Promise<readonly number[]> {
+  const cluster = await startCluster(shape);
+  const { rate } = await driveWarm(size, callers, createUpdates());
+  await cluster.stop();
+  return rate;
 }
 
 /** A killed holder takes its server with it: there is one of them in a run. */
@@ -47,23 +71,21 @@ async function driveHandOver(size: Size, start: Start, ending: Ending): Promise<
   return { [ending]: times };
 }
 
-/** All want the same lock: from one holder to the next. */
-async function driveCrowd(size: Size): Promise<Samples> {
-  const cluster = await startCluster(IN_MEMORY);
-  const samples: Record<string, readonly number[]> = {};
-  for (const waiters of WAITERS) {
-    let atMs = 0;
-    const times: number[] = [];
-    const work = (): void => {
-      const nowMs = performance.now();
-      if (atMs > 0) times.push((nowMs - atMs) * 1000);
-      atMs = nowMs;
-    };
-    await Promise.all(Array.from({ length: size.of(waiters, 3) }, () => withLock(`of ${waiters}`, work)));
-    samples[`next@${waiters}`] = times;
-  }
+async function driveContended(size: Size): Promise<Samples> {
+  const cluster = await startCluster(DEFAULTS);
+  const measure = (): Promise<number> =>
+    cluster.quorate.node.run(async (self) => {
+      const startMs = performance.now();
+      const request = [self.pid, size.of(WAITERS_PER_NODE, 2), size.of(CONTENTION_MS, 0)];
+      for (const member of [1, 2, 3]) self.send(tuple(WAITERS, atom(memberName(member))), request);
+      let grants = 0;
+      for (let replies = 0; replies < 3; replies++) grants += (await self.receive()) as number;
+      return (grants * 1000) / (performance.now() - startMs);
+    });
+  await measure(); // warm-up
+  const rate = [await measure()];
   await cluster.stop();
-  return samples;
+  return { rate };
 }
 
 /** How long one lock more takes when there are many, and until they are free. Another holder must not suffer. */
@@ -87,7 +109,7 @@ async function driveHeld(size: Size): Promise<Samples> {
 function peers(run: (size: Size, start: Start) => Promise<Samples>): Variant[] {
   return [
     { name: 'bare rounds', run: (size) => run(size, startBareRounds) },
-    { name: 'redlock', missing: missingRedis, run: (size) => run(size, startRedlock) },
+    { name: 'redlock, not durable', missing: missingRedis, run: (size) => run(size, () => startRedlock([])) },
     { name: 'etcd', missing: missingEtcd, run: (size) => run(size, startEtcdLocks) },
   ];
 }
@@ -95,18 +117,27 @@ function peers(run: (size: Size, start: Start) => Promise<Samples>): Variant[] {
 export const lockCases: readonly BenchCase[] = [
   {
     name: 'locks/cycles',
-    about: 'a free lock is taken and given back; in memory, except with default options',
-    figures: figuresAt(OUTSTANDING),
+    about: 'acquire and release a free lock, with one key per caller; the floor is two writes to three durable copies',
+    figures: LEVEL_FIGURES,
     variants: [
-      { name: 'quorate, default options', run: (size) => driveCycles(size, () => startOurs(DEFAULTS, 'exclusive')) },
-      { name: 'quorate', run: (size) => driveCycles(size, ours) },
-      ...peers(driveCycles),
+      cycles('quorate', () => startOurs(DEFAULTS, 'exclusive')),
+      cycles('quorate, memory', () => startOurs(THREADED_IN_MEMORY, 'exclusive')),
+      {
+        name: 'updates, memory',
+        run: async (size) => ({ [`rate@${CALLERS}`]: await driveUpdates(size, THREADED_IN_MEMORY, CALLERS) }),
+      },
+      cycles('floor', startBareWrites),
+      cycles('etcd', startEtcdLocks, missingEtcd),
+      cycles('postgres', startRowLocks, missingPostgres),
+      cycles('postgres, not durable', startAdvisoryLocks, missingPostgres),
+      cycles('redlock', () => startRedlock(DURABLE), missingRedis),
+      cycles('redlock, not durable', () => startRedlock([]), missingRedis),
     ],
-    goals: OUTSTANDING.flatMap((outstanding) => [
-      { figure: `rate@${outstanding}`, of: 'quorate', to: 'redlock', atLeast: 3 },
-      { figure: `rate@${outstanding}`, of: 'bare rounds', to: 'redlock' },
-      { figure: `rate@${outstanding}`, of: 'quorate', to: 'etcd' },
-    ]),
+    ratios: [
+      ...levelRatios('quorate', 'floor', 'etcd', 'postgres', 'redlock'),
+      { figure: `rate@${CALLERS}`, of: 'quorate, memory', to: 'updates, memory' },
+    ],
+    passes: 2,
   },
   {
     name: 'locks/released',
@@ -116,7 +147,6 @@ export const lockCases: readonly BenchCase[] = [
       { name: 'quorate', run: (size) => driveHandOver(size, ours, 'released') },
       ...peers((size, start) => driveHandOver(size, start, 'released')),
     ],
-    goals: [{ figure: 'released', of: 'quorate', atMost: 1000 }],
   },
   {
     name: 'locks/killed',
@@ -128,18 +158,17 @@ export const lockCases: readonly BenchCase[] = [
       { name: 'quorate, fenced', run: (size) => driveHandOver(size, () => startOurs(IN_MEMORY, 'fenced'), 'killed') },
       ...peers((size, start) => driveHandOver(size, start, 'killed')),
     ],
-    goals: [
-      { figure: 'killed', of: 'quorate', atMost: 200_000 },
-      { figure: 'killed', of: 'quorate, fenced', atMost: 5000 },
-    ],
     passes: 5,
   },
   {
-    name: 'locks/crowd',
-    about: 'in memory, from one holder to the next while so many wait for the same lock',
-    figures: Object.fromEntries(WAITERS.map((waiters) => [`next@${waiters}`, 'us' as const])),
-    variants: [{ name: 'quorate', run: driveCrowd }],
-    goals: [{ figure: 'next@500', of: 'quorate', atMost: 1000 }],
+    name: 'locks/contended',
+    about: 'grants of one lock with 20 waiters on each of three nodes, and sequential updates of one key',
+    figures: { rate: 'per_s' },
+    variants: [
+      { name: 'quorate', run: driveContended },
+      { name: 'updates', run: async (size) => ({ rate: await driveUpdates(size, DEFAULTS, 1) }) },
+    ],
+    ratios: [{ figure: 'rate', of: 'quorate', to: 'updates' }],
     passes: 2,
   },
   {
@@ -148,7 +177,6 @@ export const lockCases: readonly BenchCase[] = [
       'in memory, a free lock is taken and given back while 100,000 others are held; from the end of their process until they are free',
     figures: { more: 'us', freed: 'us' },
     variants: [{ name: 'quorate', run: driveHeld }],
-    goals: [],
     passes: 1,
   },
 ];

@@ -6,7 +6,6 @@ import { usedBytes } from '../measure.ts';
 
 const PROCESSES = 100_000;
 const MANY = 1_000_000;
-const TWO_GB = 2_000_000_000;
 
 const idle = async (self: Self): Promise<void> => void (await self.receive());
 
@@ -77,11 +76,7 @@ export const memoryCase: BenchCase = {
     { name: 'quorate, no implicit self', run: (size) => memoryOurs(size, false) },
     { name: 'beam', missing: missingBeam, run: memoryBeam },
   ],
-  goals: [
-    { figure: 'each', of: 'quorate', atMost: 1200 },
-    { figure: 'each', of: 'quorate, no implicit self', atMost: 1200 },
-    { figure: 'each', of: 'quorate, no implicit self', to: 'beam' },
-  ],
+  ratios: [{ figure: 'each', of: 'quorate, no implicit self', to: 'beam' }],
 };
 
 export const millionCase: BenchCase = {
@@ -92,9 +87,5 @@ export const millionCase: BenchCase = {
   variants: [
     { name: 'quorate', run: (size) => memoryOfMany(size, true) },
     { name: 'quorate, no implicit self', run: (size) => memoryOfMany(size, false) },
-  ],
-  goals: [
-    { figure: 'resident', of: 'quorate', atMost: TWO_GB },
-    { figure: 'resident', of: 'quorate, no implicit self', atMost: TWO_GB },
   ],
 };

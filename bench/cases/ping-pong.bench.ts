@@ -88,8 +88,6 @@ async function pingPongBeam(size: Size): Promise<Samples> {
   return { rate: micros.map((each) => (2 * trips * 1e6) / each) };
 }
 
-const isNode20 = process.versions.node.startsWith('20.');
-
 export const pingPongCase: BenchCase = {
   name: 'process/ping-pong',
   about: 'messages between two processes of one thread',
@@ -100,9 +98,9 @@ export const pingPongCase: BenchCase = {
     { name: 'bare async functions', run: pingPongBare },
     { name: 'beam', missing: missingBeam, run: pingPongBeam },
   ],
-  goals: [
-    { figure: 'rate', of: 'quorate', to: 'beam', atLeast: isNode20 ? 1 : 1.5 },
-    { figure: 'rate', of: 'quorate, no implicit self', to: 'beam', atLeast: isNode20 ? 1 : 1.5 },
+  ratios: [
+    { figure: 'rate', of: 'quorate', to: 'beam' },
+    { figure: 'rate', of: 'quorate, no implicit self', to: 'beam' },
     { figure: 'rate', of: 'quorate, no implicit self', to: 'bare async functions' },
   ],
 };

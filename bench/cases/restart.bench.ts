@@ -79,8 +79,8 @@ export const restartCase: BenchCase = {
     { name: 'quorate, no implicit self', run: (size) => restartOurs(size, false) },
     { name: 'beam', missing: missingBeam, run: restartBeam },
   ],
-  goals: [
-    { figure: 'restart', of: 'quorate', to: 'beam', atMost: 1 },
-    { figure: 'restart', of: 'quorate, no implicit self', to: 'beam', atMost: 1 },
+  ratios: [
+    { figure: 'restart', of: 'quorate', to: 'beam' },
+    { figure: 'restart', of: 'quorate, no implicit self', to: 'beam' },
   ],
 };

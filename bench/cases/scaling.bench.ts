@@ -8,8 +8,6 @@ import { collectGarbage } from '../measure.ts';
 import { structures, type Structure } from './structures.ts';
 
 const ROUNDS = 3;
-/** Caches that no longer hold it all make more than 2 of what is proportional. */
-const PROPORTIONAL_MAX = 3;
 
 async function measure(size: Size, group: Readonly<Record<string, Structure>>): Promise<Samples> {
   const node = await LocalNode.start({ threads: 0, logger: false });
@@ -37,15 +35,12 @@ async function measure(size: Size, group: Readonly<Record<string, Structure>>): 
   return samples;
 }
 
-const named = Object.entries(structures).flatMap(([of, group]) =>
-  Object.keys(group).map((name) => ({ of, figure: `growth@${name}` })),
-);
+const names = Object.values(structures).flatMap((group) => Object.keys(group));
 
 export const scalingCase: BenchCase = {
   name: 'scaling',
   about: 'time with twice as much of something / time with it',
-  figures: Object.fromEntries(named.map(({ figure }) => [figure, 'times'])),
+  figures: Object.fromEntries(names.map((name) => [`growth@${name}`, 'times'])),
   variants: Object.entries(structures).map(([name, group]) => ({ name, run: (size) => measure(size, group) })),
-  goals: named.map((goal) => ({ ...goal, atMost: PROPORTIONAL_MAX })),
   passes: 1,
 };

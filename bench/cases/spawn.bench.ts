@@ -65,9 +65,9 @@ export const spawnCase: BenchCase = {
     { name: 'beam', missing: missingBeam, run: (size) => spawnBeam(size, 'default') },
     { name: 'beam, one scheduler', missing: missingBeam, run: (size) => spawnBeam(size, 'one') },
   ],
-  goals: [
-    { figure: 'rate', of: 'quorate', to: 'beam', atLeast: 1.3 },
-    { figure: 'rate', of: 'quorate, no implicit self', to: 'beam', atLeast: 1.3 },
+  ratios: [
+    { figure: 'rate', of: 'quorate', to: 'beam' },
+    { figure: 'rate', of: 'quorate, no implicit self', to: 'beam' },
     { figure: 'rate', of: 'quorate', to: 'beam, one scheduler' },
   ],
 };

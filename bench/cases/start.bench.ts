@@ -59,9 +59,5 @@ export const startCase: BenchCase = {
     { name: 'quorate', run: (size) => driveStarts(size, 1) },
     { name: 'quorate, one thread', run: (size) => driveStarts(size, 0) },
   ],
-  goals: [
-    { figure: 'import', of: 'quorate', atMost: 100_000 },
-    { figure: 'ready', of: 'quorate', atMost: 250_000 },
-  ],
   passes: 1,
 };

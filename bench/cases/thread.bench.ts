@@ -78,9 +78,8 @@ export const threadCase: BenchCase = {
     { name: 'quorate', run: threadOurs },
     { name: 'postMessage', run: threadBare },
   ],
-  goals: [
-    { figure: 'rate', of: 'quorate', atLeast: 2_000_000 },
+  ratios: [
     { figure: 'rate', of: 'quorate', to: 'postMessage' },
-    { figure: 'trip', of: 'quorate', to: 'postMessage', atMost: 1.15 },
+    { figure: 'trip', of: 'quorate', to: 'postMessage' },
   ],
 };

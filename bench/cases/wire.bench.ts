@@ -19,7 +19,7 @@ const CALLS_EACH = 20;
 
 /** `threads` on both sides: 0 puts the program on the thread that owns the sockets, 1 on another. */
 async function wireOurs(size: Size, threads: number): Promise<Samples> {
-  const peer = await forkPeer('dist-peer.js', [String(threads)]);
+  const peer = await forkPeer('dist-peer.js', [JSON.stringify({ threads, implicitSelf: false })]);
   const node = await LocalNode.start({
     name: 'bench@127.0.0.1',
     cookie: COOKIE,
@@ -158,12 +158,12 @@ export const wireCase: BenchCase = {
     { name: 'bare TCP', run: wireBare },
     { name: 'beam', missing: missingBeam, run: wireBeam },
   ],
-  goals: [
-    { figure: 'trip', of: 'quorate, one thread', to: 'bare TCP', atMost: 1.25 },
+  ratios: [
+    { figure: 'trip', of: 'quorate, one thread', to: 'bare TCP' },
     { figure: 'trip', of: 'quorate', to: 'bare TCP' },
-    { figure: 'rate', of: 'quorate, one thread', to: 'beam', atLeast: 4 },
-    { figure: 'rate', of: 'quorate', to: 'beam', atLeast: 4 },
-    { figure: 'calls', of: 'quorate, one thread', to: 'beam', atLeast: 2 },
-    { figure: 'calls', of: 'quorate', to: 'beam', atLeast: 2 },
+    { figure: 'rate', of: 'quorate, one thread', to: 'beam' },
+    { figure: 'rate', of: 'quorate', to: 'beam' },
+    { figure: 'calls', of: 'quorate, one thread', to: 'beam' },
+    { figure: 'calls', of: 'quorate', to: 'beam' },
   ],
 };

@@ -21,7 +21,7 @@ const RIVAL = nameAtom('rival');
 /** Options that are omitted have the defaults of `startQuorate`. */
 export interface ClusterShape extends Pick<
   QuorateOptions,
-  'threads' | 'implicitSelf' | 'storage' | 'locks' | 'buckets' | 'postgres'
+  'threads' | 'implicitSelf' | 'storage' | 'locks' | 'postgres'
 > {
   readonly members: number;
   /** So much longer a message and its answer take. Only with `threads: 0`. */
@@ -33,7 +33,7 @@ export interface ClusterShape extends Pick<
 export const DEFAULTS: ClusterShape = { members: 3 };
 /** The caller runs on the thread that owns the sockets and the store. */
 export const ONE_THREAD: ClusterShape = { members: 3, threads: 0, implicitSelf: false };
-/** For comparisons with peers that do not sync to disk. */
+export const THREADED_IN_MEMORY: ClusterShape = { ...DEFAULTS, storage: 'memory' };
 export const IN_MEMORY: ClusterShape = { ...ONE_THREAD, storage: 'memory' };
 
 export interface Cluster {

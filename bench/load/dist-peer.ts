@@ -1,6 +1,6 @@
 /**
- * The other node of the wire case, in a process of its own: `dist-peer.js THREADS`. Reports its port; its processes are
- * `echo` and `count`.
+ * The other node of the wire case, in a process of its own: `dist-peer.js [OPTIONS_JSON]`. Reports its port; its
+ * processes are `echo` and `count`.
  */
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { CountingServer } from './counting-server.ts';
@@ -24,12 +24,11 @@ async function count(self: Self): Promise<void> {
   }
 }
 
-async function main(threads: number): Promise<void> {
+async function main(options: { readonly threads?: number; readonly implicitSelf?: boolean }): Promise<void> {
   const node = await LocalNode.start({
     name: PEER_NAME,
     cookie: COOKIE,
-    threads,
-    implicitSelf: false,
+    ...options,
     resolve: () => null,
   });
   node.register('echo', node.spawn(echo));
@@ -40,5 +39,5 @@ async function main(threads: number): Promise<void> {
 
 if (process.send !== undefined && process.argv[1]?.endsWith('dist-peer.js') === true) {
   process.on('disconnect', () => process.exit(0));
-  await main(Number(process.argv[2]));
+  await main(JSON.parse(process.argv[2] ?? '{}') as object);
 }

@@ -5,8 +5,10 @@
 import type { Size } from '../case.ts';
 import { quantileOf, sortNumbers } from '../statistics.ts';
 
-const WARMUP_MS = 100;
-const MEASURE_MS = 300;
+const WARMUP_MS = 2000;
+/** Code that runs once per event loop turn is optimized only after thousands of sequential requests. */
+const SEQUENTIAL_WARMUP_MS = 4000;
+const MEASURE_MS = 2000;
 /** A measurement is divided into this many throughput samples. */
 const WINDOWS = 6;
 const WINDOWS_MIN = 4;
@@ -16,50 +18,37 @@ export interface Load {
   readonly rate: readonly number[];
   /** Microseconds. */
   readonly p50: number;
-  readonly p90: number;
   readonly p99: number;
 }
 
-/** Does request number `i`; rejects when it failed. Numbers are never repeated. */
-export type Request = (i: number) => Promise<unknown>;
+/** Performs request number `i` for one of the concurrent callers, and rejects if it fails. `i` is never repeated. */
+export type Request = (i: number, caller: number) => Promise<unknown>;
 
-export class LoadDriver {
-  readonly #request: Request;
-  readonly #size: Size;
-  #next = 0;
+let nextRequest = 0;
 
-  constructor(request: Request, size: Size) {
-    this.#request = request;
-    this.#size = size;
-  }
+/** Warms up and then measures, with the same number of callers. */
+export async function driveWarm(size: Size, callers: number, request: Request): Promise<Load> {
+  await driveFor(size.of(callers === 1 ? SEQUENTIAL_WARMUP_MS : WARMUP_MS, 0), callers, request);
+  const start = performance.now();
+  const done = await driveFor(size.of(MEASURE_MS, 20), callers, request);
+  return summarizeLoad(done, start, size.of(MEASURE_MS / WINDOWS, Infinity));
+}
 
-  /** Until the code of all processes has been compiled well; without it the first levels would measure the compiler. */
-  async warmUp(outstanding: number, lengthMs: number): Promise<void> {
-    await this.#phase(outstanding, this.#size.of(lengthMs, 0), []);
-  }
-
-  async drive(outstanding: number, lengthMs: number = MEASURE_MS): Promise<Load> {
-    await this.#phase(outstanding, this.#size.of(WARMUP_MS, 0), []);
-    const done: Completed[] = [];
-    const start = performance.now();
-    await this.#phase(outstanding, this.#size.of(lengthMs, 20), done);
-    return summarizeLoad(done, start, this.#size.of(lengthMs / WINDOWS, Infinity));
-  }
-
-  /** At least one request each, so that a phase of no length is a round of all. */
-  async #phase(outstanding: number, lengthMs: number, done: Completed[]): Promise<void> {
-    const end = performance.now() + lengthMs;
-    const worker = async (): Promise<void> => {
-      let now = performance.now();
-      do {
-        const start = now;
-        await this.#request(this.#next++);
-        now = performance.now();
-        done.push({ at: now, tookMs: now - start });
-      } while (now < end);
-    };
-    await Promise.all(Array.from({ length: outstanding }, worker));
-  }
+/** Every caller makes at least one request, even if `lengthMs` is 0. */
+export async function driveFor(lengthMs: number, callers: number, request: Request): Promise<Completed[]> {
+  const done: Completed[] = [];
+  const end = performance.now() + lengthMs;
+  const loop = async (caller: number): Promise<void> => {
+    let now = performance.now();
+    do {
+      const start = now;
+      await request(nextRequest++, caller);
+      now = performance.now();
+      done.push({ at: now, tookMs: now - start });
+    } while (now < end);
+  };
+  await Promise.all(Array.from({ length: callers }, (_, caller) => loop(caller)));
+  return done;
 }
 
 interface Completed {
@@ -72,7 +61,6 @@ function summarizeLoad(done: readonly Completed[], start: number, windowMs: numb
   return {
     rate: ratesOf(done, start, windowMs),
     p50: quantileOf(sorted, 0.5),
-    p90: quantileOf(sorted, 0.9),
     p99: quantileOf(sorted, 0.99),
   };
 }

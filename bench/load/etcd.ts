@@ -1,9 +1,9 @@
-/** Three members of etcd on this machine, asked through the JSON gateway that each of them has. */
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+/** Three etcd members on this machine, driven through gRPC by the `etcd3` client. */
+import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Etcd3 } from 'etcd3';
+import { createFolder } from './folder.ts';
 import { freePort } from './redis.ts';
 
 const READY_TIMEOUT_MS = 20_000;
@@ -13,14 +13,16 @@ export function missingEtcd(): string | null {
 }
 
 export interface Etcd {
-  /** Rejects with what the server answers instead. */
-  ask<T>(path: string, body: object): Promise<T>;
+  /** Knows all members that are running. */
+  readonly client: Etcd3;
   killLeader(): Promise<void>;
   stop(): void;
 }
 
 export async function startEtcd(): Promise<Etcd> {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-etcd-'));
+  // Importing gRPC at the top would slow down the start of every other variant.
+  const { Etcd3 } = await import('etcd3');
+  const folder = createFolder();
   const members = await Promise.all(
     [1, 2, 3].map(async (number) => ({ name: `m${number}`, client: await urlOf(), peer: await urlOf() })),
   );
@@ -39,47 +41,36 @@ export async function startEtcd(): Promise<Etcd> {
     const args = Object.entries(options).flatMap(([option, value]) => [`--${option}`, value]);
     return spawn('etcd', args, { stdio: 'ignore' });
   });
-  const stop = (): void => {
-    for (const server of servers) server.kill('SIGKILL');
-    rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+  const killAll = (): void => servers.forEach((server) => server.kill('SIGKILL'));
+  process.prependOnceListener('exit', killAll);
+  const hosts = members.map(({ client }) => client);
+  const ask = async <T>(host: string, request: (member: Etcd3) => Promise<T>): Promise<T> => {
+    const member = new Etcd3({ hosts: host });
+    return request(member).finally(() => member.close());
   };
-  // also when what is measured throws
-  process.once('exit', stop);
-  const up = members.map(({ client }, i) => ({ client, server: servers[i] as ChildProcess }));
-  let turn = 0;
-  const ask = async <T>(path: string, body: object): Promise<T> => {
-    const { client } = up[turn++ % up.length] as (typeof up)[number];
-    const answer = await fetch(`${client}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
-    const text = await answer.text();
-    if (!answer.ok) throw new Error(`etcd: ${path}: ${text}`);
-    return JSON.parse(text) as T;
+  for (const host of hosts) await retryUntilReady(() => ask(host, (member) => member.get('ready').string()));
+  const etcd = {
+    client: new Etcd3({ hosts }),
+    async killLeader() {
+      const statuses = await Promise.all(hosts.map((host) => ask(host, (member) => member.maintenance.status())));
+      const index = statuses.findIndex(({ leader, header }) => leader === header.member_id);
+      if (index === -1) throw new Error('etcd has no leader');
+      servers[index]?.kill('SIGKILL');
+      etcd.client = new Etcd3({ hosts: hosts.filter((_, i) => i !== index) });
+    },
+    stop() {
+      etcd.client.close();
+      killAll();
+    },
   };
-  const killLeader = async (): Promise<void> => {
-    for (let i = 0; i < up.length; i++) {
-      turn = i;
-      const asked = up[i] as (typeof up)[number];
-      const { leader, header } = await ask<{ leader: string; header: { member_id: string } }>('maintenance/status', {});
-      if (leader !== header.member_id) continue;
-      asked.server.kill('SIGKILL');
-      up.splice(i, 1); // clients of etcd leave one that is gone alone
-      return;
-    }
-    throw new Error('etcd has no leader');
-  };
-  await untilServing(ask).catch((error: unknown) => {
-    stop();
-    throw error;
-  });
-  return { ask, killLeader, stop };
+  return etcd;
 }
 
-/** Each of them answers what needs a leader. */
-async function untilServing(ask: Etcd['ask']): Promise<void> {
+async function retryUntilReady(request: () => Promise<unknown>): Promise<unknown> {
   const deadline = performance.now() + READY_TIMEOUT_MS;
-  for (let answered = 0; answered < 3;) {
+  for (;;) {
     try {
-      await ask('lease/grant', { TTL: 1 });
-      answered += 1;
+      return await request();
     } catch (error) {
       if (performance.now() > deadline) throw new Error('etcd did not start', { cause: error });
       await pause(50);

@@ -1,9 +1,12 @@
 /** On every node of a cluster under load: takes locks for others, who measure how they get them from it. */
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid, Self } from '../../runtime/index.ts';
-import { Paxtor, type LockOptions, type Quorate } from '../../kv/index.ts';
+import { Paxtor, withLock, type LockOptions, type Quorate } from '../../kv/index.ts';
+import { driveFor } from './drive.ts';
 
 export const HOLDER: Atom = nameAtom('holder');
+/** Receives `[from, waiters, lengthMs]`, competes for one lock for that long, and replies with its number of grants. */
+export const WAITERS: Atom = nameAtom('waiters');
 
 /** `from` gets the pid that holds the lock; whatever that is sent next makes it give the lock back. */
 export interface HoldRequest {
@@ -26,4 +29,12 @@ export function serveHolders({ node }: Quorate): void {
     }
   });
   node.register(HOLDER, holder);
+  const waiters = node.spawn(async (self) => {
+    for (;;) {
+      const [from, count, lengthMs] = (await self.receive()) as [Pid, number, number];
+      const grants = await driveFor(lengthMs, count, () => withLock('contended', () => undefined));
+      self.send(from, grants.length);
+    }
+  });
+  node.register(WAITERS, waiters);
 }

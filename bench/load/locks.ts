@@ -1,27 +1,36 @@
-/** Lock services under load: ours, and what people would use instead, each on three servers on this machine. */
+/** Lock services under load: ours, and what people would use instead, on this machine. */
+import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { PoolClient } from 'pg';
 import type { Pid } from '../../runtime/index.ts';
 import { tuple } from '../../runtime/index.ts';
 import { Paxtor, withLock } from '../../kv/index.ts';
 import { memberName, startCluster, type ClusterShape } from './cluster.ts';
+import { startCopies } from './copies.ts';
 import { startEtcd } from './etcd.ts';
 import { startFloor } from './floor.ts';
+import { createFolder } from './folder.ts';
 import { HOLDER, type HoldRequest } from './lock-holder.ts';
+import { CALLERS } from './levels.ts';
+import { startPool } from './postgres.ts';
 import { startRedis } from './redis.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 
 /** How a holder ends: it gives the lock back, or its process is killed. */
 export type Ending = 'released' | 'killed';
 
-export interface LockService {
-  /** Takes a lock that nobody has, and gives it back. */
-  cycle(key: string): Promise<unknown>;
+export interface LockCycles {
+  /** Acquires a free lock and releases it. */
+  cycle(key: string, caller: number): Promise<unknown>;
+  stop(): Promise<void> | void;
+}
+
+export interface LockService extends LockCycles {
   /** Microseconds from the end of a holder in another process until the one who waits here has the lock. */
   handOver(key: string, ending: Ending): Promise<number>;
   /** Hands so many over without a pause, where the servers' code is compiled while it runs. */
   warmUp?(count: number): Promise<void>;
-  stop(): Promise<void> | void;
 }
 
 /** Until who asks for a lock surely waits for it. */
@@ -110,8 +119,8 @@ interface Redlock {
 
 type RedlockClass = new (clients: readonly unknown[], options: { readonly retryCount: number }) => Redlock;
 
-export async function startRedlock(): Promise<LockService> {
-  const servers = await Promise.all([startRedis(), startRedis(), startRedis()]);
+export async function startRedlock(settings: readonly string[]): Promise<LockService> {
+  const servers = await Promise.all([1, 2, 3].map(() => startRedis(settings)));
   const require = createRequire(import.meta.url);
   const RedlockOf = require('redlock') as RedlockClass;
   const clients = servers.map(({ client }) => client);
@@ -123,12 +132,68 @@ export async function startRedlock(): Promise<LockService> {
   return ofLeases(lock, () => servers.forEach((server) => server.stop()));
 }
 
+/**
+ * Locks share one session lease, as in etcd's Go client, so a cycle takes two writes. `Etcd3.lock` would take three,
+ * and it cannot wait for a lock.
+ */
 export async function startEtcdLocks(): Promise<LockService> {
   const etcd = await startEtcd();
+  const { client } = etcd;
+  const session = await client.lease(TTL_MS / 1000).grant();
   const lock = async (key: string, ttlMs: number): Promise<Lease> => {
-    const { ID } = await etcd.ask<{ ID: string }>('lease/grant', { TTL: ttlMs / 1000 });
-    await etcd.ask('lock/lock', { name: Buffer.from(key).toString('base64'), lease: ID });
-    return { release: () => etcd.ask('lease/revoke', { ID }) };
+    const lease = ttlMs === TTL_MS ? session : (await client.leaseClient.leaseGrant({ TTL: ttlMs / 1000 })).ID;
+    for (;;) {
+      const put = client.put(key).value('').lease(lease);
+      const { succeeded, header } = await client.if(key, 'Create', '==', 0).then(put).commit();
+      if (succeeded) return { release: () => client.delete().key(key).exec() };
+      const watcher = client
+        .watch()
+        .key(key)
+        .startRevision(String(Number(header.revision) + 1))
+        .watcher();
+      await once(watcher, 'delete');
+      watcher.cancel().catch(() => undefined);
+    }
   };
   return ofLeases(lock, () => etcd.stop());
+}
+
+/** A lock is a row with an expiry time, so it survives a restart of the server. */
+export async function startRowLocks(): Promise<LockCycles> {
+  const pool = await startPool('locks (key text PRIMARY KEY, owner int, expires timestamptz)');
+  const acquire = `INSERT INTO locks VALUES ($1, $2, now() + interval '${TTL_MS} ms') ON CONFLICT (key)
+    DO UPDATE SET owner = $2, expires = excluded.expires WHERE locks.expires < now()`;
+  const release = 'DELETE FROM locks WHERE key = $1 AND owner = $2';
+  return {
+    async cycle(key, caller) {
+      for (const [name, text] of Object.entries({ acquire, release })) {
+        const { rowCount } = await pool.query({ name, text, values: [key, caller] });
+        if (rowCount !== 1) throw new Error(`could not ${name} ${key}`);
+      }
+    },
+    stop: () => pool.end(),
+  };
+}
+
+/** An advisory lock belongs to a connection and exists only in the memory of the server. */
+export async function startAdvisoryLocks(): Promise<LockCycles> {
+  const pool = await startPool();
+  const connections = await Promise.all(Array.from({ length: CALLERS }, () => pool.connect()));
+  return {
+    async cycle(key, caller) {
+      const connection = connections[caller] as PoolClient;
+      for (const name of ['pg_advisory_lock', 'pg_advisory_unlock'])
+        await connection.query({ name, text: `SELECT ${name}(hashtext($1))`, values: [key] });
+    },
+    async stop() {
+      for (const connection of connections) connection.release();
+      await pool.end();
+    },
+  };
+}
+
+/** No locks, only the two synced writes to three processes that a durable lock needs. */
+export async function startBareWrites(): Promise<LockCycles> {
+  const copies = await startCopies(createFolder());
+  return { cycle: (key) => copies.put(key, 'held').then(() => copies.put(key, 'free')), stop: () => copies.stop() };
 }

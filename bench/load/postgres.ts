@@ -1,7 +1,9 @@
 /** A local Postgres server with default settings, so every commit is synced. It stops when this process exits. */
 import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { Pool } from 'pg';
 import { createFolder } from './folder.ts';
+import { CALLERS } from './levels.ts';
 import { findPrograms, prepareDirectory } from './postgres-programs.ts';
 import { freePort } from './redis.ts';
 
@@ -26,4 +28,11 @@ export async function startPostgres(): Promise<string> {
       if (log.includes('ready to accept connections')) resolve(`postgres://bench@127.0.0.1:${port}/postgres`);
     });
   });
+}
+
+/** Starts a server and creates the table, if one is given. The pool has a connection for every caller. */
+export async function startPool(table?: string): Promise<Pool> {
+  const pool = new Pool({ connectionString: await startPostgres(), max: CALLERS });
+  if (table !== undefined) await pool.query(`CREATE TABLE ${table}`);
+  return pool;
 }

@@ -1,7 +1,4 @@
-/**
- * A single Redis, not replicated and in memory only, with its common client: the anchor of what people would use
- * instead.
- */
+/** A single Redis server with the `ioredis` client. It keeps its data in memory unless it is started with `DURABLE`. */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
@@ -18,9 +15,6 @@ export function missingRedis(): string | null {
 export interface Redis {
   readonly client: RedisClient;
   readonly port: number;
-  /** Sets a key that is not there; rejects when it is. */
-  setNew(key: string, value: string): Promise<void>;
-  get(key: string): Promise<string | null>;
   /** The server only: its client notices. */
   kill(): void;
   stop(): void;
@@ -41,10 +35,6 @@ export async function startRedis(settings: readonly string[] = []): Promise<Redi
   return {
     client,
     port,
-    async setNew(key, value) {
-      if ((await client.set(key, value, 'NX')) !== 'OK') throw new Error(`${key} was there already`);
-    },
-    get: (key) => client.get(key),
     kill: () => void server.kill('SIGKILL'),
     stop() {
       client.disconnect();

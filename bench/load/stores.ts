@@ -1,20 +1,24 @@
-/** Stores of three servers on this machine, one of which can be killed: ours, and what people would use instead. */
+/** Key-value stores behind one interface: quorate and the systems that people would use instead. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { PaxosKV, startQuorate } from '../../kv/index.ts';
 import type { Samples, Size, Variant } from '../case.ts';
-import { ONE_THREAD, startCluster } from './cluster.ts';
+import { startCluster, type ClusterShape } from './cluster.ts';
 import { missingEtcd, startEtcd } from './etcd.ts';
+import { startPool } from './postgres.ts';
 import { DURABLE, missingRedis, startRedis, type Redis } from './redis.ts';
 
 export interface Store {
   /** Rejects when it is not known to be stored. */
   put(key: string, value: string): Promise<void>;
   get(key: string): Promise<unknown>;
-  /** Ends one of the three at once; of those that have a leader, it. */
-  kill(): Promise<void> | void;
   stop(): Promise<void> | void;
+}
+
+export interface ReplicatedStore extends Store {
+  /** Kills one of the three servers: the leader, if the system has one. */
+  kill(): Promise<void> | void;
 }
 
 const ours: Pick<Store, 'put' | 'get'> = {
@@ -28,8 +32,8 @@ const ours: Pick<Store, 'put' | 'get'> = {
   },
 };
 
-export async function startOurStore(): Promise<Store> {
-  const cluster = await startCluster(ONE_THREAD);
+export async function startOurStore(shape: ClusterShape): Promise<ReplicatedStore> {
+  const cluster = await startCluster(shape);
   return { ...ours, kill: () => cluster.kill(), stop: () => cluster.stop() };
 }
 
@@ -38,10 +42,10 @@ function startServers(): Promise<Redis[]> {
 }
 
 /** One instance in Redis mode, with three servers. */
-async function startOurStoreInRedis(): Promise<Store> {
+async function startOurStoreInRedis(): Promise<ReplicatedStore> {
   const servers = await startServers();
   const redis = servers.map(({ port }) => `redis://127.0.0.1:${port}`);
-  const quorate = await startQuorate({ redis, threads: 0, logger: false, stopOnSignals: false });
+  const quorate = await startQuorate({ redis, logger: false, stopOnSignals: false });
   await quorate.ready();
   return {
     ...ours,
@@ -53,20 +57,33 @@ async function startOurStoreInRedis(): Promise<Store> {
   };
 }
 
-const base64 = (text: string): string => Buffer.from(text).toString('base64');
-
-async function startEtcdStore(): Promise<Store> {
+export async function startEtcdStore(): Promise<ReplicatedStore> {
   const etcd = await startEtcd();
   return {
-    async put(key, value) {
-      await etcd.ask('kv/put', { key: base64(key), value: base64(value) });
-    },
-    async get(key) {
-      const { kvs } = await etcd.ask<{ kvs?: { value: string }[] }>('kv/range', { key: base64(key) });
-      return kvs?.[0] === undefined ? null : Buffer.from(kvs[0].value, 'base64').toString();
-    },
+    put: async (key, value) => void (await etcd.client.put(key).value(value).exec()),
+    get: (key) => etcd.client.get(key).string(),
     kill: () => etcd.killLeader(),
     stop: () => etcd.stop(),
+  };
+}
+
+export async function startPostgresStore(): Promise<Store> {
+  const pool = await startPool('kv (key text PRIMARY KEY, value text)');
+  const upsert = { name: 'put', text: 'INSERT INTO kv VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2' };
+  const select = { name: 'get', text: 'SELECT value FROM kv WHERE key = $1' };
+  return {
+    put: async (key, value) => void (await pool.query({ ...upsert, values: [key, value] })),
+    get: async (key) => (await pool.query<{ value: string }>({ ...select, values: [key] })).rows[0]?.value,
+    stop: () => pool.end(),
+  };
+}
+
+export async function startRedisStore(settings: readonly string[]): Promise<Store> {
+  const redis = await startRedis(settings);
+  return {
+    put: async (key, value) => void (await redis.client.set(key, value)),
+    get: (key) => redis.client.get(key),
+    stop: () => redis.stop(),
   };
 }
 
@@ -99,7 +116,7 @@ function missingGryadka(): string | null {
 }
 
 /** CASPaxos over three Redis, as ours above, by those who had the idea. */
-async function startGryadka(): Promise<Store> {
+async function startGryadka(): Promise<ReplicatedStore> {
   const { AcceptorClient, Cache, Proposer } = require('gryadka') as Gryadka;
   const folder = dirname(require.resolve('gryadka'));
   const script = (name: string): string => readFileSync(join(folder, 'src', 'lua', `${name}.lua`), 'utf8');
@@ -136,8 +153,8 @@ async function startGryadka(): Promise<Store> {
   };
 }
 
-/** The same work for each store whose servers are other programs. */
-export function otherStores(drive: (size: Size, start: () => Promise<Store>) => Promise<Samples>): Variant[] {
+/** The same work for each replicated store whose servers are other programs. */
+export function otherStores(drive: (size: Size, start: () => Promise<ReplicatedStore>) => Promise<Samples>): Variant[] {
   return [
     { name: 'quorate, on Redis', missing: missingRedis, run: (size) => drive(size, startOurStoreInRedis) },
     { name: 'etcd', missing: missingEtcd, run: (size) => drive(size, startEtcdStore) },

@@ -63,12 +63,12 @@ for (const { name, variants, figures } of benchCases) {
 test('the report says what it was made on, and that it was a smoke run', { skip: unlessSoak }, async () => {
   const { stdout } = await runBench('codec', '--smoke', '--json');
   const report = JSON.parse(stdout) as Report;
-  assert.equal(report.format, 1);
+  assert.equal(report.format, 2);
   assert.equal(report.node, process.version);
   assert.equal(report.smoke, true);
   assert.ok(report.cpus >= 1 && report.elapsedMs > 0 && report.loadBefore >= 0);
-  const goal = report.cases[0]?.goals[0];
-  assert.deepEqual([goal?.of, goal?.to, goal?.atLeast, typeof goal?.met], ['quorate, one buffer', 'v8', 8, 'boolean']);
+  const ratio = report.cases[0]?.ratios[0];
+  assert.deepEqual([ratio?.of, ratio?.to], ['quorate, one buffer', 'v8']);
 });
 
 test('without --json the results are a table on stdout', { skip: unlessSoak }, async () => {
@@ -76,7 +76,7 @@ test('without --json the results are a table on stdout', { skip: unlessSoak }, a
   assert.equal(code, 0);
   assert.match(stdout, /^codec: /);
   assert.match(stdout, /quorate, one buffer +rate [\d.]+ (k|M)?\/s \[/);
-  assert.match(stdout, /-> quorate, one buffer \/ v8 rate: x [\d.]+ .* to reach >= 8: (yes|NO)/);
+  assert.match(stdout, /-> quorate, one buffer \/ v8 rate: x [\d.]+ \[/);
   assert.match(stdout, /--smoke: the figures mean nothing/);
 });
 

@@ -15,14 +15,17 @@ test('the summary runs when no case is named', () => {
   assert.equal(select('--json', '--smoke'), 'summary');
 });
 
-test('names, prefixes, --peers and --all select whole cases', () => {
+test('names, prefixes and --all select whole cases', () => {
   assert.deepEqual(select('codec'), ['codec']);
   assert.deepEqual(select('kv'), ['kv/put', 'kv/durable', 'kv/killed']);
-  assert.deepEqual(select('--peers'), ['kv/durable', 'kv/killed']);
   assert.deepEqual(select('--all'), CASES);
 });
 
 test('--compare is refused for the summary, which has no ratios', () => {
   assert.throws(() => select('--compare', 'before.json'), UsageError);
   assert.deepEqual(select('--all', '--compare', 'before.json'), CASES);
+});
+
+test('--results is refused together with a case name', () => {
+  assert.throws(() => select('--results', 'kv'), UsageError);
 });

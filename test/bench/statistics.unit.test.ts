@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Goal, Samples } from '../../bench/case.ts';
+import type { Ratio, Samples } from '../../bench/case.ts';
 import { compareReports } from '../../bench/compare.ts';
-import { evaluateGoal, type GoalResult } from '../../bench/harness.ts';
+import { evaluateRatio, type RatioResult } from '../../bench/harness.ts';
 import { parseOptions } from '../../bench/options.ts';
-import { formatGoal, formatReport, formatValue, type Report } from '../../bench/report.ts';
+import { formatRatio, formatReport, formatValue, type Report } from '../../bench/report.ts';
 import { quantileOf, summarize } from '../../bench/statistics.ts';
 
 test('quantiles lie between the samples, and a summary does not depend on their order', () => {
@@ -14,7 +14,7 @@ test('quantiles lie between the samples, and a summary does not depend on their 
   assert.deepEqual(summarize([5, 1, 3, 2, 4]), { median: 3, low: 2, high: 4, samples: 5 });
 });
 
-const goal: Goal = { figure: 'rate', of: 'ours', to: 'theirs', atLeast: 1.5 };
+const ratio: Ratio = { figure: 'rate', of: 'ours', to: 'theirs' };
 
 function samplesOf(ours: number[][], theirs: number[][]): Map<string, Samples[]> {
   return new Map([
@@ -24,16 +24,12 @@ function samplesOf(ours: number[][], theirs: number[][]): Map<string, Samples[]>
 }
 
 test('a ratio is taken within each pass, so that drift of the machine between passes cancels', () => {
-  const result = evaluateGoal(goal, samplesOf([[20], [200], [2000]], [[10], [100], [1000]]));
-  assert.deepEqual([result?.median, result?.low, result?.high, result?.met], [2, 2, 2, true]);
+  const result = evaluateRatio(ratio, samplesOf([[20], [200], [2000]], [[10], [100], [1000]]));
+  assert.deepEqual([result?.median, result?.low, result?.high], [2, 2, 2]);
 });
 
-test('a goal is missed from either side, and has no result when a side did not run', () => {
-  assert.equal(evaluateGoal(goal, samplesOf([[14]], [[10]]))?.met, false);
-  assert.equal(evaluateGoal({ ...goal, atLeast: 1, atMost: 1.2 }, samplesOf([[14]], [[10]]))?.met, false);
-  assert.equal(evaluateGoal(goal, samplesOf([[14]], [])), null);
-  assert.equal(evaluateGoal({ figure: 'rate', of: 'ours', atMost: 13 }, samplesOf([[14]], []))?.met, false);
-  assert.equal(evaluateGoal({ figure: 'rate', of: 'ours', atMost: 15 }, samplesOf([[14]], []))?.met, true);
+test('a ratio has no result when one side did not run', () => {
+  assert.equal(evaluateRatio(ratio, samplesOf([[14]], [])), null);
 });
 
 test('values are shown with three digits and their unit', () => {
@@ -41,13 +37,13 @@ test('values are shown with three digits and their unit', () => {
   assert.equal(formatValue(999, 'per_s'), '999 /s');
   assert.equal(formatValue(0.0123, 'us'), '0.0123 us');
   assert.equal(formatValue(1200.4, 'bytes'), '1200 B');
-  const missed: GoalResult = { ...goal, median: 1.4, low: 1.3, high: 1.45, samples: 3, met: false };
-  assert.equal(formatGoal(missed), 'ours / theirs rate: x 1.40 [1.30 .. 1.45], to reach >= 1.5: NO');
+  const result: RatioResult = { ...ratio, median: 1.4, low: 1.3, high: 1.45, samples: 3 };
+  assert.equal(formatRatio(result), 'ours / theirs rate: x 1.40 [1.30 .. 1.45]');
 });
 
 test('a comparison calls a ratio changed only when the quartiles do not meet', () => {
   const reportOf = (median: number, spread: number): Report => ({
-    format: 1,
+    format: 2,
     node: 'v20.0.0',
     cpus: 2,
     loadBefore: 0,
@@ -58,7 +54,7 @@ test('a comparison calls a ratio changed only when the quartiles do not meet', (
         name: 'case',
         about: '',
         variants: [],
-        goals: [{ ...goal, median, low: median - spread, high: median + spread, samples: 3, met: true }],
+        ratios: [{ ...ratio, median, low: median - spread, high: median + spread, samples: 3 }],
       },
     ],
   });
@@ -78,7 +74,7 @@ test('cases are chosen by name or by what stands before the slash', () => {
 });
 
 test('a report made on a busy machine says that it is not to be trusted', () => {
-  const report: Report = { format: 1, node: 'v20', cpus: 2, loadBefore: 3.5, smoke: false, elapsedMs: 1, cases: [] };
+  const report: Report = { format: 2, node: 'v20', cpus: 2, loadBefore: 3.5, smoke: false, elapsedMs: 1, cases: [] };
   assert.match(formatReport(report), /load average 3.5 on 2 cores\): do not trust/);
   assert.doesNotMatch(formatReport({ ...report, loadBefore: 0.4 }), /do not trust/);
 });

@@ -1,0 +1,111 @@
+/** Generates the text of RESULTS.md and the performance table of the README. */
+import { formatFooter, type Report } from '../report.ts';
+import { COLUMNS, describePeer, PASSES, readRows, round, type Column, type RowResult } from './rows.ts';
+
+export interface Results extends Report {
+  readonly date: string;
+  readonly processor: string;
+  /** The name and version of each peer. */
+  readonly versions: readonly string[];
+}
+
+const METHOD = `## What is measured
+
+quorate runs through its public API with default options. The store rows use three voters, each in its own OS process.
+Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ioredis\` and \`redlock\`.
+
+| Column | Setup |
+| - | - |
+| etcd | Three members. Locks share one lease, so a lock cycle takes two writes. |
+| Postgres | One server without replication, with a connection per caller. A write is a prepared upsert, and a lock is a row with an expiry time. |
+| Redis | One server without replication, with \`appendfsync always\`. |
+| Redlock | Three Redis servers with \`appendfsync always\`. |
+| BEAM | \`gen_server:call\` in Erlang, with one scheduler in the one-thread row and the default schedulers otherwise. |
+| Not durable | Redis and Redlock without persistence, and Postgres advisory locks. A server restart loses the data or the lock. |
+| Floor | The messages and syncs of three Node.js processes, without any logic. |
+
+- A write stores a short value under a new key. quorate uses \`PaxosKV.put\`, which takes one Paxos round.
+- A read fetches one of 1,000 keys. Reads from quorate and etcd are linearizable.
+- A lock cycle acquires and releases a free lock. Each caller has its own key.
+- The durable actor is one counter on another node, and every call increments it. Postgres runs \`UPDATE ... RETURNING\` on one row.
+- A call is a \`GenServer.call\` from one of 100 callers. Calls do not touch the disk in either system.
+
+## Limits of this comparison
+
+- All servers and the load generator share one machine and one disk, and there is no network delay.
+- quorate is embedded, so its caller is one of the voters. The caller of etcd, Postgres or Redis sends every request over a socket.
+- quorate batches concurrent requests. The other clients send requests individually, and their CPU time counts against the peer.
+- Absolute figures vary between runs. Compare the figures within a row, and treat small differences as a tie.
+
+## Reproducing the results
+
+Install etcd, Postgres, Redis and Erlang/OTP, and run \`npm run bench -- --results\`.
+The command generates this page, the chart and \`results.json\`, which also has quartiles and p99 latencies.
+All systems store their data in the temporary directory. If that directory is in memory, set \`TMPDIR\` to a directory on a disk.
+\`npm run bench\` measures only quorate and needs only Node.js. \`npm run bench -- --help\` lists the other cases.
+`;
+
+export function formatResults(results: Results): string {
+  const rows = readRows(results);
+  const table = formatTable([
+    ['Operation', 'quorate', ...COLUMNS, 'Floor'],
+    ...rows.map((row) => [
+      row.label,
+      `**${row.ours}**`,
+      ...COLUMNS.map((column) => formatCell(row, column)),
+      row.floor,
+    ]),
+  ]);
+  const losses = rows.flatMap(formatLoss);
+  return `# Benchmark results
+
+${table}
+
+Latencies are measured with one caller. Writes and locks are synced to disk before the reply, except in the column "Not durable".
+
+![Speed of quorate relative to each of the other systems](results.svg)
+
+The figures come from one run on ${results.date} (${results.processor}) with ${results.versions.join(', ')}.
+${formatFooter(results, `Each figure is the median of ${PASSES} passes that run for several seconds each, including the warm-up.`).join('\n')}
+
+## Where quorate loses
+
+${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
+
+${METHOD}`;
+}
+
+/** Replaces the table in the section "Performance" with the rows that have a Postgres figure. */
+export function updateReadme(readme: string, results: Results): string {
+  const rows = readRows(results).filter((row) => formatCell(row, 'Postgres') !== '');
+  const table = formatTable([
+    ['Operation', 'quorate', 'etcd', 'Postgres', 'Redis, Redlock'],
+    ...rows.map((row) => [
+      row.label,
+      row.ours,
+      formatCell(row, 'etcd'),
+      formatCell(row, 'Postgres'),
+      formatCell(row, 'Redis') + formatCell(row, 'Redlock'),
+    ]),
+  ]);
+  const pattern = /(?<=^## Performance\n[^|#]*)(?:^\|.*\n)+/m;
+  if (!pattern.test(readme)) throw new Error('The README has no table in the section "Performance".');
+  return readme.replace(pattern, `${table}\n`);
+}
+
+function formatCell({ peers }: RowResult, column: Column): string {
+  const shown = peers.filter((peer) => peer.column === column);
+  return shown.map(({ name, value }) => (name === column ? value : `${name} ${value}`)).join('; ');
+}
+
+function formatLoss({ label, peers }: RowResult): string[] {
+  // A difference that rounds to a factor of 1 is a tie.
+  const faster = peers.filter(({ speedup }) => 1 / speedup >= 1.05);
+  const facts = faster.map((peer) => `${describePeer(peer)} is ${round(1 / peer.speedup)} times as fast`);
+  return facts.length === 0 ? [] : [`- **${label}:** ${facts.join('; ')}.`];
+}
+
+function formatTable([header = [], ...rows]: readonly (readonly string[])[]): string {
+  const alignment = header.map((_, column) => (column === 0 ? '-' : '-:'));
+  return [header, alignment, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
+}

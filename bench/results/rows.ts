@@ -1,0 +1,122 @@
+/** The rows of the published comparison, and their figures in a report. */
+import type { BenchCase } from '../case.ts';
+import { selectVariants } from '../cases/index.ts';
+import type { Report } from '../report.ts';
+
+export const PASSES = 2;
+
+export const COLUMNS = ['etcd', 'Postgres', 'Redis', 'Redlock', 'BEAM', 'Not durable'] as const;
+export type Column = (typeof COLUMNS)[number];
+
+interface Peer {
+  readonly variant: string;
+  readonly column: Column;
+  /** The name of the system, if it differs from the column. */
+  readonly name?: string;
+}
+
+interface Row {
+  readonly label: string;
+  readonly caseName: string;
+  readonly figure: string;
+  readonly peers: readonly Peer[];
+  readonly hasFloor?: boolean;
+}
+
+const ETCD: Peer = { variant: 'etcd', column: 'etcd' };
+const POSTGRES: Peer = { variant: 'postgres', column: 'Postgres' };
+const REDIS: Peer = { variant: 'redis', column: 'Redis' };
+const BEAM: Peer = { variant: 'beam', column: 'BEAM' };
+
+function atBothLevels(operation: string, caseName: string, peers: readonly Peer[]): Row[] {
+  return [
+    { label: `${operation}, 64 callers`, caseName, figure: 'rate@64', peers, hasFloor: true },
+    { label: `${operation}, p50 latency`, caseName, figure: 'p50@1', peers, hasFloor: true },
+  ];
+}
+
+const ROWS: readonly Row[] = [
+  ...atBothLevels('Write', 'kv/durable', [
+    ETCD,
+    POSTGRES,
+    REDIS,
+    { variant: 'redis, not durable', column: 'Not durable', name: 'Redis' },
+  ]),
+  ...atBothLevels('Read', 'kv/read', [ETCD, POSTGRES, REDIS]),
+  ...atBothLevels('Lock cycle', 'locks/cycles', [
+    ETCD,
+    POSTGRES,
+    { variant: 'redlock', column: 'Redlock' },
+    { variant: 'redlock, not durable', column: 'Not durable', name: 'Redlock' },
+    { variant: 'postgres, not durable', column: 'Not durable', name: 'advisory lock' },
+  ]),
+  {
+    label: 'Durable actor, 64 callers',
+    caseName: 'actors/hot',
+    figure: 'rate',
+    peers: [{ variant: 'Postgres row', column: 'Postgres' }],
+  },
+  { label: 'Call on one thread', caseName: 'otp/call/100', figure: 'rate', peers: [BEAM] },
+  { label: 'Call across threads', caseName: 'otp/threads', figure: 'many', peers: [BEAM] },
+  { label: 'Call across nodes', caseName: 'otp/nodes', figure: 'many', peers: [BEAM] },
+];
+
+export interface PeerResult {
+  readonly column: Column;
+  readonly name: string;
+  readonly value: string;
+  /** Above 1 if quorate is faster than the peer, both for rates and for latencies. */
+  readonly speedup: number;
+}
+
+export interface RowResult {
+  readonly label: string;
+  readonly ours: string;
+  readonly floor: string;
+  readonly peers: readonly PeerResult[];
+}
+
+/** Returns the cases with only the variants that the rows show. */
+export function resultCases(): BenchCase[] {
+  const rowsByCase = new Map(ROWS.map((row) => [row.caseName, row]));
+  return [...rowsByCase.values()].map(({ caseName, peers, hasFloor = false }) =>
+    selectVariants(
+      caseName,
+      ['quorate', ...peers.map(({ variant }) => variant), ...(hasFloor ? ['floor'] : [])],
+      PASSES,
+    ),
+  );
+}
+
+export function readRows(report: Report): RowResult[] {
+  return ROWS.map(({ label, caseName, figure, peers, hasFloor = false }) => {
+    const read = (variant: string): { speed: number; value: string } => {
+      const variants = report.cases.find(({ name }) => name === caseName)?.variants;
+      const found = variants?.find(({ name }) => name === variant)?.figures[figure];
+      if (found === undefined) throw new Error(`The report has no ${figure} for ${variant} in ${caseName}.`);
+      const { unit, median } = found;
+      return unit === 'us'
+        ? { speed: 1 / median, value: `${round(median / 1000)} ms` }
+        : { speed: median, value: `${round(median)}/s` };
+    };
+    const ours = read('quorate');
+    return {
+      label,
+      ours: ours.value,
+      floor: hasFloor ? read('floor').value : '',
+      peers: peers.map(({ variant, column, name = column }) => {
+        const { speed, value } = read(variant);
+        return { column, name, value, speedup: ours.speed / speed };
+      }),
+    };
+  });
+}
+
+export function describePeer({ column, name }: PeerResult): string {
+  return column === 'Not durable' ? `${name} (not durable)` : name;
+}
+
+/** A third digit would suggest more precision than the runs have. */
+export function round(value: number): string {
+  return value.toLocaleString('en-US', { maximumSignificantDigits: 2 });
+}

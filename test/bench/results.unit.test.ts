@@ -1,0 +1,55 @@
+/** Checks the generated comparison against a report with known figures. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { drawChart } from '../../bench/results/chart.ts';
+import { formatResults, updateReadme, type Results } from '../../bench/results/markdown.ts';
+import { readRows, resultCases } from '../../bench/results/rows.ts';
+import { summarize } from '../../bench/statistics.ts';
+
+/** Every figure of quorate is 4,000 and every other figure is 1,000, so quorate wins on rates and loses on latency. */
+const results: Results = {
+  format: 2,
+  node: 'v20.0.0',
+  cpus: 2,
+  loadBefore: 0,
+  smoke: false,
+  elapsedMs: 1,
+  date: '2027-01-01',
+  processor: 'CPU',
+  versions: [],
+  cases: resultCases().map(({ name, about, variants, figures }) => ({
+    name,
+    about,
+    ratios: [],
+    variants: variants.map((variant) => {
+      const summary = summarize([variant.name === 'quorate' ? 4000 : 1000]);
+      const entries = Object.entries(figures).map(([figure, unit]) => [figure, { unit, ...summary }] as const);
+      return { name: variant.name, missing: null, error: null, figures: Object.fromEntries(entries) };
+    }),
+  })),
+};
+
+test('a lower rate of a peer is a win, and a lower latency of a peer is listed as a loss', () => {
+  const losses = formatResults(results).match(/^- \*\*.*/gm) ?? [];
+  assert.equal(losses.length, 3);
+  for (const loss of losses) assert.match(loss, /latency.*etcd is 4 times/);
+});
+
+test('the chart has a bar for every peer in every row', () => {
+  const rows = readRows(results);
+  assert.equal(drawChart(rows).match(/>4×</g)?.length, rows.flatMap(({ peers }) => peers).length);
+});
+
+test('only the performance table of the README is replaced', () => {
+  const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
+  const updated = updateReadme(readme, results);
+  const otherSections = (text: string): string[] =>
+    text.split('\n## ').filter((part) => !part.startsWith('Performance'));
+  assert.deepEqual(otherSections(updated), otherSections(readme));
+  assert.match(updated, /^\| Write, 64 callers \| 4,000\/s \| 1,000\/s /m);
+});
+
+test('a report that lacks a figure is refused', () => {
+  assert.throws(() => readRows({ ...results, cases: results.cases.slice(1) }), /kv\/durable/);
+});
