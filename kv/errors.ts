@@ -125,9 +125,10 @@ export function findUnknownOption(
   options: object,
   known: Iterable<string>,
 ): { readonly name: string; readonly text: string } | null {
-  const names = [...known];
-  for (const name in options)
+  for (const name in options) {
+    const names = [...known];
     if (!names.includes(name)) return { name, text: `there is no option ${name}; there are ${names.join(', ')}` };
+  }
   return null;
 }
 

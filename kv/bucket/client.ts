@@ -50,12 +50,11 @@ export function runElsewhere(
   isCancellable: boolean,
   settle: Settle,
 ): Cancel {
-  const proposer = scheduler.whereis(proposerName(bucket));
-  if (proposer === undefined) {
+  const client = clientOf(scheduler, bucket);
+  if (client === null) {
     settle(ABSENT);
     return NEVER;
   }
-  const client = clientOf(scheduler, bucket, proposer);
   const id = client.run(request, isCancellable, settle);
   return isCancellable ? () => client.cancel(id) : NEVER;
 }
@@ -69,15 +68,17 @@ export function isBucketHere(scheduler: Scheduler, bucket: string): boolean {
   return names.some((name) => scheduler.whereis(name) !== undefined);
 }
 
-function clientOf(scheduler: Scheduler, bucket: string, proposer: Pid): StoreClient {
+/** Null if the bucket's proposer is not running. */
+function clientOf(scheduler: Scheduler, bucket: string): StoreClient | null {
   let known = clients.get(scheduler);
   if (known === undefined) clients.set(scheduler, (known = new Map()));
-  let client = known.get(bucket);
-  if (client === undefined || client.isClosed || !client.proposer.equals(proposer)) {
-    for (const [name, { isClosed }] of known) if (isClosed) known.delete(name);
-    client = new StoreClient(scheduler, proposer);
-    known.set(bucket, client);
-  }
+  const cached = known.get(bucket);
+  if (cached !== undefined && !cached.isClosed && scheduler.isAlive(cached.proposer)) return cached;
+  const proposer = scheduler.whereis(proposerName(bucket));
+  if (proposer === undefined) return null;
+  for (const [name, { isClosed }] of known) if (isClosed) known.delete(name);
+  const client = new StoreClient(scheduler, proposer);
+  known.set(bucket, client);
   return client;
 }
 
@@ -85,7 +86,7 @@ class StoreClient {
   readonly proposer: Pid;
   isClosed = false;
   readonly #scheduler: Scheduler;
-  readonly #waiting: Map<number, Waiting> = new Map();
+  #waiting: Map<number, Waiting> = new Map();
   #self: Self | null = null;
   readonly #writer: TermWriter = new TermWriter();
   #cancelled: number[] = [];
@@ -166,6 +167,8 @@ class StoreClient {
     for (const [id, waiting] of this.#waiting) {
       if (now >= waiting.untilMs && waiting.looksLeft-- === 0) this.#settle(id, waiting.isRead ? NO_QUORUM : UNKNOWN);
     }
+    // A Map that has reached V8's old generation drags every later entry there too, which made a put 20 % slower.
+    this.#waiting = new Map(this.#waiting);
     if (this.#waiting.size > 0) this.#look = this.#scheduler.env.setTimer(LOOK_MS, this.#onLook, true);
   };
 

@@ -21,6 +21,7 @@ import {
   type ChangeFunction,
 } from '../operations/apply-change.ts';
 import { isBucketHere } from '../bucket/client.ts';
+import { localBucket } from '../bucket/local.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { accepted, decodeValue, encodeKey } from '../key.ts';
@@ -102,87 +103,104 @@ export async function changeRegister(
   // not called: what follows its first `await` would be done although the change is refused
   if (isAsyncFunction(change)) throw notAtOnce();
   const encoded = accepted(of, encodeKey(key));
-  return asOperation(bucket, 'change', key, async () => {
-    const applied = await withLifetime(read, options, async ({ lifetime: given, timeoutMs }) => {
-      const lifetime = given ?? 'kept';
-      const at = runningScheduler() ?? (await refuseNoNode());
+  const applied = await asOperation(bucket, 'change', key, () =>
+    withLifetime(read, options, ({ lifetime, timeoutMs }) => {
+      const at = runningScheduler();
+      if (at === null) return refuseNoNode();
       const deadline = at.env.now() + timeoutMs;
-      const request = { kind: 'change', key: encoded, change: changeOf(change, lifetime, guard), timeoutMs } as const;
-      const done = await runHere(at, bucket, request, options, asApplied);
-      if (done !== null) return done;
-      const turn = new Turn(at, bucket, encoded);
-      const swapped: Swapped = { bucket, key: encoded, lifetime, guard, deadline, turn };
-      return changeBySwaps(at, swapped, change, options).finally(() => turn.pass());
-    });
-    if (applied.kind === 'failed' || applied.kind === 'refused') throw applied.error;
-    return applied;
-  });
+      const target: Target = { bucket, key: encoded, lifetime: lifetime ?? 'kept', guard, deadline };
+      return (localBucket(at, bucket) === undefined ? changeBySwaps : changeHere)(at, target, change, options);
+    }),
+  );
+  if (applied.kind === 'failed' || applied.kind === 'refused') throw applied.error;
+  return applied;
 }
 
 /** An applied change has its result, although others have changed the key since. */
 const asApplied = plain(({ result }) => result as Applied);
 const asDone = plain((outcome: Done) => outcome);
 
-interface Swapped {
+/** The key that a change applies to, and the conditions of its write. */
+interface Target {
   readonly bucket: string;
   readonly key: Key;
   readonly lifetime: Lifetime | null | 'kept';
   readonly guard: Guard | null;
   readonly deadline: number;
-  readonly turn: Turn;
+}
+
+/** Runs the change function inside the proposer's step. */
+async function changeHere(
+  at: Scheduler,
+  target: Target,
+  change: ChangeFunction,
+  options: RegisterOptions,
+): Promise<Applied> {
+  const { bucket, key, lifetime, guard, deadline } = target;
+  const timeoutMs = deadline - at.env.now();
+  const request = { kind: 'change', key, change: changeOf(change, lifetime, guard), timeoutMs } as const;
+  // The proposer may have restarted on another thread.
+  return (await runHere(at, bucket, request, options, asApplied)) ?? changeBySwaps(at, target, change, options);
 }
 
 /** On a thread without the key's proposer. Only those that write take turns: reads run side by side. */
 async function changeBySwaps(
   at: Scheduler,
-  { bucket, key, lifetime, guard, deadline, turn }: Swapped,
+  { bucket, key, lifetime, guard, deadline }: Target,
   change: ChangeFunction,
   options: RegisterOptions,
 ): Promise<Applied> {
   const leftMs = (): number => timeLeft(at, bucket, deadline);
   let cell = cells.get(at, bucket, key);
   let isPresent = false;
-  for (let swaps = 0; ;) {
-    if (cell === undefined) {
-      turn.pass();
-      cell = await runRequest(bucket, { kind: 'get', key, timeoutMs: leftMs() }, options, liveCell);
+  const turn = new Turn(at, bucket, key);
+  try {
+    for (let swaps = 0; ;) {
+      if (cell === undefined) {
+        turn.pass();
+        cell = await runRequest(bucket, { kind: 'get', key, timeoutMs: leftMs() }, options, liveCell);
+        cells.set(at, bucket, key, cell);
+        isPresent = true;
+      }
+      const applied = applyChange(change, cell);
+      if (applied.kind !== 'write') {
+        if (isPresent) return applied;
+        cell = undefined; // what this thread saw last may be old: only what is there now may be answered
+        continue;
+      }
+      if (!turn.take()) {
+        if (!(await turn.wait(leftMs(), options.signal))) throw missedTurn(bucket, options);
+        if (!isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
+        [cell, isPresent] = [cells.get(at, bucket, key) ?? cell, false];
+        continue;
+      }
+      if (++swaps % EAGER_SWAPS === 0) await pause(at.env, at.env.random() * PAUSE_MS_MAX, options.signal);
+      const expected: Expected = cell?.live === true ? newestChange(cell) : 'absent';
+      const request = {
+        kind: 'write',
+        key,
+        value: applied.value,
+        lifetime,
+        expected,
+        guard,
+        timeoutMs: leftMs(),
+      } as const;
+      const outcome: Done = await (options.noQuorum === 'retry'
+        ? swapOrWait(at, bucket, request, options, turn)
+        : runRequest(bucket, request, options, asDone));
+      if (outcome.kind === 'applied') return applied;
+      [cell, isPresent] = [outcome.cell, true];
       cells.set(at, bucket, key, cell);
-      isPresent = true;
+      if ((outcome.result as Written) === 'written') return applied;
+      if ((outcome.result as Written) === 'fenced') return refusedBy(cell, guard);
     }
-    const applied = applyChange(change, cell);
-    if (applied.kind !== 'write') {
-      if (isPresent) return applied;
-      cell = undefined; // what this thread saw last may be old: only what is there now may be answered
-      continue;
-    }
-    if (!turn.take()) {
-      if (!(await turn.wait(leftMs(), options.signal))) throw missedTurn(bucket, options);
-      if (!isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
-      [cell, isPresent] = [cells.get(at, bucket, key) ?? cell, false];
-      continue;
-    }
-    if (++swaps % EAGER_SWAPS === 0) await pause(at.env, at.env.random() * PAUSE_MS_MAX, options.signal);
-    const expected: Expected = cell?.live === true ? newestChange(cell) : 'absent';
-    const request = {
-      kind: 'write',
-      key,
-      value: applied.value,
-      lifetime,
-      expected,
-      guard,
-      timeoutMs: leftMs(),
-    } as const;
-    const outcome: Done = await swap(at, bucket, request, options, turn);
-    if (outcome.kind === 'applied') return applied;
-    [cell, isPresent] = [outcome.cell, true];
-    cells.set(at, bucket, key, cell);
-    if ((outcome.result as Written) === 'written') return applied;
-    if ((outcome.result as Written) === 'fenced') return refusedBy(cell, guard);
+  } finally {
+    turn.pass();
   }
 }
 
-/** Who waits for a quorum does so out of turn: those behind may want to hear at once that there is none. */
-async function swap(
+/** Gives up the turn before it waits for a quorum, because the callers behind it may want `no_quorum` at once. */
+async function swapOrWait(
   { env }: Scheduler,
   bucket: string,
   request: OperationRequest,
@@ -193,7 +211,7 @@ async function swap(
   try {
     return await runRequest(bucket, request, { ...options, noQuorum: 'fail' }, asDone);
   } catch (error) {
-    if (options.noQuorum !== 'retry' || !hasCode(error, 'no_quorum')) throw error;
+    if (!hasCode(error, 'no_quorum')) throw error;
     turn.pass();
     return runRequest(bucket, { ...request, timeoutMs: Math.max(0, deadline - env.now()) }, options, asDone);
   }

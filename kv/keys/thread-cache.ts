@@ -21,8 +21,7 @@ export class ThreadCache<V> {
 
   set(at: Scheduler, bucket: string, key: Key, value: V): void {
     const entries = this.#entriesOf(at, bucket);
-    entries.delete(key);
-    if (entries.size >= this.#entriesMax) {
+    if (entries.size >= this.#entriesMax && !entries.has(key)) {
       const oldest = entries.keys().next();
       if (oldest.done !== true) entries.delete(oldest.value);
     }

@@ -201,14 +201,16 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   if (otherKey !== null && !otherKey.ok) return invalid(`options.${otherKey.path}`, otherKey.message);
   const guard = readHolding(holding);
   if (!guard.ok) return guard;
-  const lifetimes = {
+  const value = {
+    bucket: common.value.bucket,
+    timeoutMs: common.value.timeoutMs,
     guard: guard.value,
     pid: pid ?? null,
     node: nodeName ?? null,
     otherKey: otherKey?.value ?? null,
     until: until.value,
   };
-  return { ok: true, value: { ...common.value, ...lifetimes } };
+  return { ok: true, value };
 }
 
 /** The system time at which the key expires, from `ttlMs` or `until`. It is null if the key does not expire. */

@@ -16,13 +16,13 @@ type Offer = (isNeeded: boolean) => boolean;
 const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
-/** There is a line for as long as somebody has the turn. */
-const linesOf: WeakMap<Owner, Map<string, Line<Offer>>> = new WeakMap();
+/** A key has an entry while an operation has its turn. The entry is null until another operation waits. */
+const linesOf: WeakMap<Owner, Map<string, Line<Offer> | null>> = new WeakMap();
 
 /** The place of one operation in the line of its key. */
 export class Turn {
   readonly #at: Owner;
-  readonly #lines: Map<string, Line<Offer>>;
+  readonly #lines: Map<string, Line<Offer> | null>;
   readonly #name: string;
   #isHeld = false;
 
@@ -36,7 +36,7 @@ export class Turn {
   /** False when it is another's. */
   take(): boolean {
     if (!this.#lines.has(this.#name)) {
-      this.#lines.set(this.#name, new Line());
+      this.#lines.set(this.#name, null);
       this.#isHeld = true;
     }
     return this.#isHeld;
@@ -49,7 +49,8 @@ export class Turn {
     spareMs: number = Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE),
   ): Promise<boolean> {
     const { env } = this.#at;
-    const line = this.#lines.get(this.#name) as Line<Offer>;
+    const line = this.#lines.get(this.#name) ?? new Line<Offer>();
+    this.#lines.set(this.#name, line);
     const latestMs = env.now() + timeoutMs - spareMs;
     return new Promise((resolve) => {
       const end = (): void => {
@@ -74,9 +75,9 @@ export class Turn {
   pass(isNeeded = true): void {
     if (!this.#isHeld) return;
     this.#isHeld = false;
-    const line = this.#lines.get(this.#name) as Line<Offer>;
-    for (let offer = line.first; offer !== undefined; offer = line.first) {
-      line.delete(offer);
+    const line = this.#lines.get(this.#name);
+    for (let offer = line?.first; offer !== undefined; offer = line?.first) {
+      line?.delete(offer);
       if (offer(isNeeded)) return;
     }
     this.#lines.delete(this.#name);
