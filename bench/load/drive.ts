@@ -5,9 +5,8 @@
 import type { Size } from '../case.ts';
 import { quantileOf, sortNumbers } from '../statistics.ts';
 
-const WARMUP_MS = 2000;
-/** Code that runs once per event loop turn is optimized only after thousands of sequential requests. */
-const SEQUENTIAL_WARMUP_MS = 4000;
+/** Code that runs once per event loop turn is optimized only after thousands of turns. */
+const WARMUP_MS = 5000;
 const MEASURE_MS = 2000;
 /** A measurement is divided into this many throughput samples. */
 const WINDOWS = 6;
@@ -28,7 +27,7 @@ let nextRequest = 0;
 
 /** Warms up and then measures, with the same number of callers. */
 export async function driveWarm(size: Size, callers: number, request: Request): Promise<Load> {
-  await driveFor(size.of(callers === 1 ? SEQUENTIAL_WARMUP_MS : WARMUP_MS, 0), callers, request);
+  await driveFor(size.of(WARMUP_MS, 0), callers, request);
   const start = performance.now();
   const done = await driveFor(size.of(MEASURE_MS, 20), callers, request);
   return summarizeLoad(done, start, size.of(MEASURE_MS / WINDOWS, Infinity));
