@@ -1,6 +1,6 @@
 /** Finds the other instances by their leases, and links to those that can be reached. */
 import type { Self } from '../../runtime/index.ts';
-import { innerOf, isOnOtherMachine, onAbort, type Scheduler } from '../../runtime/internal.ts';
+import { innerOf, isOnOtherMachine, isTransientName, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { nameInKey, type RegisterKey, type Registers } from '../backends/registers.ts';
 import { isLeaseRecord, LEASE_PREFIX, type LeaseId } from '../coordination/leases/lease.ts';
 import { asStoreError } from '../errors.ts';
@@ -42,9 +42,15 @@ export class Instances {
     return [...new Set([this.#at.nodeName.name, ...Array.from(this.#byLease.values(), ({ node }) => node)])].sort();
   }
 
-  /** For a node with a loopback name, a link is the only proof that it runs on this machine. */
-  wasLinked(node: string): boolean {
-    return [...this.#byLease.values()].some((one) => one.node === node && one.wasLinked);
+  /**
+   * For a node with a loopback name, a link is the only proof that it runs on this machine. The link proves that only
+   * if no other node can have the name. Otherwise:
+   * 1. Two cloned machines with the same hostname each run a@127.0.0.1 and b@127.0.0.1.
+   * 2. On the first machine, b links to its own a, and takes the lease of the second machine's a for that node's.
+   * 3. b finds no OS process with the id in that lease, and expires the lease while its holders still run.
+   */
+  isOnThisMachine(node: string): boolean {
+    return isTransientName(node) && [...this.#byLease.values()].some((one) => one.node === node && one.wasLinked);
   }
 
   onLeaseEnd(listener: (lease: LeaseId) => void): () => void {

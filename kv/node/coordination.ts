@@ -42,7 +42,7 @@ export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings
         : {
             registers: store.backend,
             leaseMs,
-            incarnation: incarnationAt(at, leavesChildren, (node) => store.instances.wasLinked(node)),
+            incarnation: incarnationAt(at, leavesChildren, (node) => store.instances.isOnThisMachine(node)),
             permanentAfterMs: Math.max(0, store.leasesFromMs - at.env.now()),
           };
     return LockServer.startLink(args, { self, name: LOCK_SERVER });
