@@ -103,28 +103,40 @@ const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknow
  */
 async function refuseOtherCookies(node: LocalNode, others: readonly string[]): Promise<void> {
   const names = others.filter((name) => name !== node.name);
-  const strangers = new Set<string>();
-  let collided = false;
-  const onUnreachable = (name: string, reason: string): void => {
-    if (reason === 'bad_cookie') strangers.add(name);
-    else if (!NOBODY_THERE.includes(reason)) collided = true;
-  };
-  node.on('unreachable', onUnreachable);
+  let strangers: string[] = [];
   for (let round = 0; round < PROBES_MAX; round++) {
-    collided = false;
-    const patience = new Promise((resolve) => realEnv.setTimer(PROBE_MS, resolve.bind(null, undefined), true));
-    await Promise.race([Promise.all(names.map((name) => node.connect(name))), patience]);
-    if (strangers.size > 0 || !collided) break;
+    const reasons = await Promise.all(names.map((name) => probe(node, name)));
+    strangers = names.filter((_, i) => reasons[i] === 'bad_cookie');
+    if (strangers.length > 0 || reasons.every((reason) => reason === null || NOBODY_THERE.includes(reason))) break;
   }
-  node.off('unreachable', onUnreachable);
-  if (strangers.size === 0 || node.nodes().some((name) => names.includes(name))) return;
+  if (strangers.length === 0 || node.nodes().some((name) => names.includes(name))) return;
   // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
   if ((await node.run(() => store.Cluster.status())).cluster !== null) return;
   const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
   throw new CommandError(
     'wrongCookie',
-    `${[...strangers].join(', ')} ${strangers.size === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,
+    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,
   );
+}
+
+/**
+ * Resolves to the reason why the dial failed, or to null if it succeeded or timed out. A failed `connect` does not end
+ * the wait, because its result can arrive from the system thread before the `unreachable` event does.
+ */
+function probe(node: LocalNode, name: string): Promise<string | null> {
+  return new Promise((resolve, reject) => {
+    const finish = (reason: string | null): void => {
+      timer.cancel();
+      node.off('unreachable', onUnreachable);
+      resolve(reason);
+    };
+    const onUnreachable = (peer: string, reason: string): void => {
+      if (peer === name) finish(reason);
+    };
+    const timer = realEnv.setTimer(PROBE_MS, () => finish(null), true);
+    node.on('unreachable', onUnreachable);
+    node.connect(name).then((isConnected) => isConnected && finish(null), reject);
+  });
 }
 
 function initialMembersOf({ peers, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {

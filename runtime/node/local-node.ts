@@ -265,7 +265,7 @@ export class LocalNode {
     return this.scheduler.isAlive(pid);
   }
 
-  /** Connects to a node; false when that fails (the `unreachable` event says why). */
+  /** Connects to a node, and resolves to false if that fails. The `unreachable` event says why, and may come later. */
   async connect(node: string | Atom): Promise<boolean> {
     return this.#thread.connect(toName(node, 'connect'));
   }
