@@ -58,6 +58,8 @@ for (const served of ['by another node', 'by the thread that dies']) {
       const events = [quiet, loud].map(eventsOf);
       loud.killThread(1);
       assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      // The node redials only once, possibly before the other node has registered with the new EPMD.
+      if (served === 'by the thread that dies') await until(() => loud.connect(quiet.nodeAtom));
       const isBack = (): boolean => events.every((own) => /down.*up/.test(own.join()));
       await until(isBack, 'both', PATIENCE.timeoutMs).catch(() => assert.fail(JSON.stringify(events)));
       self.send(echo, tuple(self.pid, 'after, by the same pid'));
