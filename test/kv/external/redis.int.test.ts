@@ -1,7 +1,8 @@
 /** Nodes in Redis mode on real servers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, kv, startQuorate, withLock, type Hold } from '../../../kv/index.ts';
+import { actors, Cluster, kv, startQuorate, withLock, type Hold } from '../../../kv/index.ts';
+import { Total } from '../../fixtures/total-actor.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { WHOLE_FILE } from '../../kit/programs.ts';
 import { RedisServerProgram, skipWithoutRedis, startServers, urlsOf } from '../../kit/redis-servers.ts';
@@ -48,6 +49,15 @@ test('after all servers are emptied, holders lose their locks and watches contin
   await until(() => a.log.entries.some(({ code }) => code === 'backend_data_lost'));
   await a(() => withLock('lock', (lock) => kv.set('key', 'after', { holding: lock })));
   await until(() => seen.includes('after'));
+});
+
+test('a durable actor keeps its state when its host stops', { skip }, async (t) => {
+  const [a, b] = (await startInstances(t, 2, { redis })) as [Instance, Instance];
+  const add = (): Promise<number> => actors('total', Total).get('key').add();
+  assert.equal(await a(add), 1);
+  assert.equal((await a(() => actors('total', Total).pid('key')))?.node, a.quorate.node.name);
+  await a.quorate.stop();
+  assert.equal(await b(add), 2);
 });
 
 test('startQuorate rejects a server that could lose writes', { skip }, async (t) => {
