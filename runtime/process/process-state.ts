@@ -36,22 +36,35 @@ export interface Watcher {
   readonly name: Atom | null;
 }
 
-/** Part of a list of the calls that wait for a server. */
+/** A pending call between two processes of this node. If they are on different threads, each thread has a record. */
 export class LocalCall {
   readonly ref: Ref;
-  readonly caller: ProcessState;
-  readonly server: ProcessState;
-  next: LocalCall | null;
+  readonly from: Pid;
+  readonly to: Pid;
+  /** Null if the caller is on another thread. */
+  readonly caller: ProcessState | null;
+  /** Null if the server is on another thread. */
+  readonly server: ProcessState | null;
+  /** The neighbors in the list of the server's calls. */
+  next: LocalCall | null = null;
   previous: LocalCall | null = null;
   /** Another call in the same bucket. */
   other: LocalCall | null = null;
 
-  constructor(ref: Ref, caller: ProcessState, server: ProcessState) {
+  constructor(ref: Ref, from: Pid, to: Pid, caller: ProcessState | null, server: ProcessState | null) {
     this.ref = ref;
+    this.from = from;
+    this.to = to;
     this.caller = caller;
     this.server = server;
-    this.next = server.callers;
   }
+}
+
+/** The calls that wait for a reply from the server, newest first. */
+export function callsTo(server: ProcessState): LocalCall[] {
+  const calls: LocalCall[] = [];
+  for (let call = server.callers; call !== null; call = call.next) calls.push(call);
+  return calls;
 }
 
 /**
@@ -78,9 +91,7 @@ export abstract class ProcessState extends Receiver {
   links: SteadyMap<number | string, Link> | null = null;
   monitors: Map<number, HeldMonitor> | null = null;
   watchers: Map<number | string, Watcher> | null = null;
-  /**
-   * The call of a process of this thread whose reply it waits for, and the first of those that wait for one of its own.
-   */
+  /** The call whose reply this process waits for, and the first of the calls that wait for its own reply. */
   call: LocalCall | null = null;
   callers: LocalCall | null = null;
   aliases: Set<number> | null = null;

@@ -13,7 +13,7 @@ import { sendFollowed } from './tracing.ts';
 import { isConnected, sendNosuspend } from './send.ts';
 import type { InnerSelf } from './internal-self.ts';
 import { answeredBy } from './message.ts';
-import { ProcessState } from './process-state.ts';
+import { callsTo, ProcessState } from './process-state.ts';
 import { Scheduler, type SchedulerOptions } from './scheduler.ts';
 import { toName } from './targets.ts';
 import type {
@@ -287,8 +287,8 @@ export class Process extends ProcessState implements InnerSelf {
       links: [...(this.links?.values() ?? [])].filter((link) => link.active).map((link) => link.pid),
       monitors: [...(this.monitors?.values() ?? [])]
         .map((monitor) => monitor.object)
-        .concat(this.call?.server.pid ?? []),
-      monitoredBy: [...(this.watchers?.values() ?? [])].map((watcher) => watcher.from).concat(callersOf(this)),
+        .concat(this.call?.to ?? []),
+      monitoredBy: [...(this.watchers?.values() ?? []), ...callsTo(this)].map(({ from }) => from),
       trapExit: this.trapping,
       messageQueueLen: this.mailCount,
       messages,
@@ -302,12 +302,6 @@ export class Process extends ProcessState implements InnerSelf {
   #assertAlive(what: string): void {
     if (!this.alive) throw createDeadError(what);
   }
-}
-
-function callersOf(server: ProcessState): Pid[] {
-  const pids: Pid[] = [];
-  for (let call = server.callers; call !== null; call = call.next) pids.push(call.caller.pid);
-  return pids;
 }
 
 /** The scheduler of a thread, with nothing outside of it yet. */

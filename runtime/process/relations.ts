@@ -11,12 +11,12 @@ import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { Exit } from '../term/exit-reason.ts';
-import { isPid, type Pid } from '../term/pid.ts';
+import { isPid, pidThread, type Pid } from '../term/pid.ts';
 import { isRef, sameRef, type Ref } from '../term/ref.ts';
 import { assertDemonitorOptions } from './assert-options.ts';
 import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from './exit-rules.ts';
 import { createDown, createExitMessage, createNodeDown, DOWN, isDownOf } from './message.ts';
-import { LocalCall, OF_REQUEST, type HeldMonitor, type ProcessState } from './process-state.ts';
+import { callsTo, LocalCall, OF_REQUEST, type HeldMonitor, type ProcessState } from './process-state.ts';
 import { ELSEWHERE, GONE } from './remote-delivery.ts';
 import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
 import type { AliasMode, DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from './self.ts';
@@ -45,7 +45,7 @@ export class Relations {
     this.#scheduler = scheduler;
     this.#remote = new RemoteRelations(scheduler);
     this.#aliases = new Aliases(scheduler);
-    this.#calls = new LocalCalls(scheduler);
+    this.#calls = new LocalCalls();
   }
 
   // Links
@@ -156,9 +156,36 @@ export class Relations {
 
   /** `monitor(target, OF_REQUEST)` for a call whose reply is waited for. @internal */
   monitorForCall(self: ProcessState, target: Pid): Ref {
-    const server = self.call === null ? this.#scheduler.find(target) : undefined;
-    if (server === undefined || server === self) return this.monitor(self, target, OF_REQUEST);
-    return this.#calls.begin(self, server);
+    const scheduler = this.#scheduler;
+    const server = scheduler.find(target) ?? null;
+    const place = scheduler.locate(target);
+    const isOnOtherThread = place !== scheduler.thread && place !== ELSEWHERE && place !== GONE;
+    if (self.call !== null || server === self || (server === null && !isOnOtherThread))
+      return this.monitor(self, target, OF_REQUEST);
+    const ref = scheduler.makeRef();
+    this.#calls.add(new LocalCall(ref, self.pid, server?.pid ?? target, self, server));
+    if (isOnOtherThread) {
+      this.#remote.addPlace(self, place);
+      scheduler.route(target, { kind: 'monitor', from: self.pid, to: target, ref, isCall: true }, place);
+    }
+    return ref;
+  }
+
+  /** The monitor of a call has arrived from another thread. */
+  onCallMonitor(from: Pid, to: Pid, ref: Ref): void {
+    const server = this.#scheduler.find(to);
+    if (server === undefined) return this.onMonitor(from, to, ref);
+    this.#calls.add(new LocalCall(ref, from, to, null, server));
+    this.#remote.add(server, from);
+  }
+
+  /**
+   * A message to an alias of another thread has left. If it answers a call to a server of this thread, the monitor ends
+   * now: a later DOWN would arrive behind the reply and be dropped. The caller therefore sends no demonitor signal.
+   */
+  onReplySent(alias: Ref): void {
+    const call = this.#calls.find(alias);
+    if (call !== null) this.#calls.remove(call);
   }
 
   /** A monitor that was asked for together with the spawn of its target: elsewhere the target has it already. */
@@ -227,7 +254,24 @@ export class Relations {
   }
 
   #endCall(self: ProcessState, ref: Ref): boolean {
-    return self.call !== null && self.call.ref.equals(ref) && this.#calls.end(ref) !== null;
+    if (self.call === null || !self.call.ref.equals(ref)) return false;
+    this.#cancelCall(self.call);
+    return true;
+  }
+
+  /** Ends a call of a process of this thread, and tells the server's thread if that is another one. */
+  #cancelCall(call: LocalCall): void {
+    this.#calls.remove(call);
+    const { from, to, ref } = call;
+    if (call.server === null) this.#scheduler.route(to, { kind: 'demonitor', from, to, ref });
+  }
+
+  /** Ends a call with a DOWN for its caller. */
+  #failCall(call: LocalCall, reason: unknown): void {
+    this.#calls.remove(call);
+    const { from, to, ref, caller } = call;
+    if (caller !== null) caller.deliver(createDown(ref, to, copyTerm(reason), DOWN));
+    else this.#scheduler.route(from, { kind: 'down', from: to, to: from, ref, reason });
   }
 
   #unwatch(self: ProcessState, held: HeldMonitor): void {
@@ -263,6 +307,8 @@ export class Relations {
   }
 
   onDemonitor(to: Pid | Atom, ref: Ref): void {
+    const call = this.#calls.find(ref);
+    if (call?.caller === null) return this.#calls.remove(call);
     const key = this.#scheduler.refKey(ref);
     const self = isPid(to) ? this.#scheduler.find(to) : this.#byName.get(key);
     if (self?.watchers?.delete(key) === true) this.#byName.delete(key);
@@ -270,6 +316,7 @@ export class Relations {
 
   onDown(ref: Ref, to: Pid, reason: unknown): void {
     const self = this.#scheduler.find(to);
+    if (self?.call?.server === null && sameRef(self.call.ref, ref)) return this.#failCall(self.call, reason);
     const held = self?.monitors?.get(this.#scheduler.countOf(ref));
     if (self === undefined || held === undefined || !sameRef(held.ref, ref)) return;
     self.monitors?.delete(this.#scheduler.countOf(ref));
@@ -288,10 +335,15 @@ export class Relations {
     return this.#aliases.unalias(self, ref);
   }
 
-  /** A message to an alias of this thread; dropped when it is none any more. */
-  sendAlias(ref: Ref, message: unknown, context?: unknown): void {
-    const caller = this.#calls.end(ref);
-    if (caller !== null) return caller.deliver(message, context);
+  /** Delivers a message to an alias of this thread, if it is still active. `source` is the sending thread, if known. */
+  sendAlias(ref: Ref, message: unknown, context?: unknown, source?: number): void {
+    const call = this.#calls.find(ref);
+    if (call !== null) {
+      // If the reply comes from the server's thread, `onReplySent` has already ended the monitor there.
+      if (source === pidThread(call.to)) this.#calls.remove(call);
+      else this.#cancelCall(call);
+      return call.caller?.deliver(message, context);
+    }
     const found = this.#aliases.find(ref);
     if (found === undefined) return;
     const { process, mode } = found;
@@ -335,6 +387,7 @@ export class Relations {
     for (const [key, watcher] of self.watchers ?? []) {
       if (this.#remote.isAt(watcher.from, place) && self.watchers?.delete(key) === true) this.#byName.delete(key);
     }
+    for (const call of callsTo(self)) if (this.#remote.isAt(call.from, place)) this.#calls.remove(call);
     const cut = [...(self.links ?? [])].filter(([, link]) => this.#remote.isAt(link.pid, place));
     const isFatal = effectOfLinkExit(reason, self.trapping).kind === 'terminate';
     const isDoomed = isFatal && cut.some(([, link]) => link.active);
@@ -347,6 +400,7 @@ export class Relations {
       const there = held.target === null ? held.node === place : this.#remote.isAt(held.target, place);
       if (there) this.onDown(held.ref, self.pid, copyTerm(reason));
     }
+    if (self.call !== null && this.#remote.isAt(self.call.to, place)) this.#failCall(self.call, reason);
     return isDoomed;
   }
 
@@ -366,8 +420,12 @@ export class Relations {
       this.#remote.forget(self);
       this.#nodeWatchers.forget(self);
     }
-    for (let call = self.callers; call !== null; call = call.next) this.#tellLink(self, call.caller.count, reason);
-    this.#calls.onEnd(self, reason);
+    if (self.call !== null) this.#cancelCall(self.call);
+    if (self.callers !== null) {
+      const calls = callsTo(self);
+      for (const { from } of calls) this.#tellLink(self, scheduler.keyOf(from), reason);
+      for (const call of calls) if (call.caller?.call === call) this.#failCall(call, reason);
+    }
     if (self.watchers !== null) {
       for (const [key, { ref, from, name }] of self.watchers) {
         if (name !== null) this.#byName.delete(key);
@@ -377,6 +435,8 @@ export class Relations {
         else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
       }
     }
+    // A caller on another thread may resume before the next signal arrives, so its older monitors have fired first.
+    while (self.callers !== null) this.#failCall(self.callers, reason);
     self.links?.forEachKey((key) => this.#tellLink(self, key, reason));
     self.aliases = self.monitors = self.watchers = self.links = null;
   }
@@ -450,7 +510,7 @@ class Aliases {
 const BUCKETS_MIN = 256;
 
 /**
- * The pending calls between processes of one thread. Each behaves like `monitor(server, { alias: 'replyDemonitor' })`
+ * The pending calls between processes of one node. Each behaves like `monitor(server, { alias: 'replyDemonitor' })`
  * but needs one record instead of three. A process has at most one such call. Its further concurrent calls use ordinary
  * monitors.
  *
@@ -458,24 +518,20 @@ const BUCKETS_MIN = 256;
  * again, and each old one keeps its successor from the quick part of garbage collection.
  */
 class LocalCalls {
-  readonly #refs: Refs;
   #buckets: (LocalCall | null)[] = createBuckets(BUCKETS_MIN);
   #size = 0;
 
-  constructor(refs: Refs) {
-    this.#refs = refs;
-  }
-
-  begin(caller: ProcessState, server: ProcessState): Ref {
-    const ref = this.#refs.makeRef();
-    const call = new LocalCall(ref, caller, server);
-    if (call.next !== null) call.next.previous = call;
-    server.callers = call;
-    caller.call = call;
+  add(call: LocalCall): void {
+    const { caller, server } = call;
+    if (caller !== null) caller.call = call;
+    if (server !== null) {
+      call.next = server.callers;
+      if (call.next !== null) call.next.previous = call;
+      server.callers = call;
+    }
     if (this.#size === this.#buckets.length) this.#grow();
     this.#size += 1;
     this.#put(call);
-    return ref;
   }
 
   #put(call: LocalCall): void {
@@ -500,32 +556,20 @@ class LocalCalls {
     }
   }
 
-  /** Ends the call with that reference; who made it, or null when it is none. */
-  end(ref: Ref): ProcessState | null {
-    const call = this.#find(ref);
-    if (call === null) return null;
-    this.#forget(call);
-    return call.caller;
-  }
-
-  callerOf(ref: Ref): ProcessState | undefined {
-    return this.#find(ref)?.caller;
-  }
-
-  #find(ref: Ref): LocalCall | null {
+  find(ref: Ref): LocalCall | null {
     let call = this.#buckets[this.#indexOf(ref)] as LocalCall | null;
     while (call !== null && !sameRef(call.ref, ref)) call = call.other;
     return call;
   }
 
   /** Links to others are cut: what has grown old must not keep what is younger. */
-  #forget(call: LocalCall): void {
+  remove(call: LocalCall): void {
     const { caller, server, next, previous } = call;
     this.#take(call);
-    caller.call = null;
+    if (caller !== null) caller.call = null;
     if (next !== null) next.previous = previous;
-    if (previous === null) server.callers = next;
-    else previous.next = next;
+    if (previous !== null) previous.next = next;
+    else if (server !== null) server.callers = next;
     call.next = call.previous = call.other = null;
   }
 
@@ -539,15 +583,6 @@ class LocalCalls {
     }
     while (one.other !== call) one = one.other as LocalCall;
     one.other = call.other;
-  }
-
-  /** A process ended: its own call is over, and those that wait for it get their DOWN. */
-  onEnd(process: ProcessState, reason: unknown): void {
-    if (process.call !== null) this.#forget(process.call);
-    for (let call = process.callers; call !== null; call = process.callers) {
-      this.#forget(call);
-      call.caller.deliver(createDown(call.ref, process.pid, copyTerm(reason), DOWN));
-    }
   }
 }
 

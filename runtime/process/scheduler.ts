@@ -11,7 +11,7 @@ import { invalidArgument, invalidType } from '../invalid-argument.ts';
 import { isAtom, type Atom } from '../term/atom.ts';
 import { copyTerm } from '../term/copy.ts';
 import { Exit } from '../term/exit-reason.ts';
-import { isPid, makePid, pidCount, pidCountOf, pidThread, THREAD_BITS, type Pid } from '../term/pid.ts';
+import { isPid, makePid, Pid, pidCount, pidCountOf, pidThread, THREAD_BITS } from '../term/pid.ts';
 import { isRef, Ref, refThread } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { assertDestination, assertSpawnOptions } from './assert-options.ts';
@@ -250,6 +250,11 @@ export class Scheduler {
   /** A message arrived for the process of this thread whose pid has these numbers. */
   deliverTo(id: number, serial: number, message: unknown): void {
     this.#table.get(pidCountOf(id, serial))?.deliver(message);
+  }
+
+  /** The pid of this node that has these numbers. */
+  pidOf(id: number, serial: number): Pid {
+    return new Pid(this.nodeName, id, serial, this.creation);
   }
 
   /** The reference of this node that has these words. */

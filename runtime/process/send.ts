@@ -39,8 +39,10 @@ export function sendToAlias(scheduler: Sender, from: Pid, alias: Ref, message: u
   const sent = isHere ? copyTerm(message) : message;
   const signal = withContext({ kind: 'sendAlias', from, alias, message: sent }, context);
   if (isHere) scheduler.onSignal(signal);
-  else if (isOwnNode) scheduler.outside.toThread(refThread(alias), signal);
-  else scheduler.routeToNode(alias.nodeAtom, signal);
+  else if (isOwnNode) {
+    scheduler.outside.toThread(refThread(alias), signal);
+    scheduler.relations.onReplySent(alias);
+  } else scheduler.routeToNode(alias.nodeAtom, signal);
 }
 
 function withContext(signal: MessageSignal, context: unknown): Signal {

@@ -82,6 +82,8 @@ export interface MonitorSignal {
   readonly from: Pid;
   readonly to: Pid | Atom;
   readonly ref: Ref;
+  /** Set between the threads of a node for the monitor of a call, which ends with the reply. */
+  readonly isCall?: true;
 }
 
 export interface DemonitorSignal {

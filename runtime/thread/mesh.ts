@@ -286,9 +286,10 @@ export class Mesh {
     if (kind === Kind.ALIAS) {
       const alias = this.#scheduler.refOf(reader.u32(), reader.u32(), reader.u32());
       const message = readSized(reader, this.#node);
-      if (message !== UNREADABLE) this.#scheduler.relations.sendAlias(alias, message);
+      if (message !== UNREADABLE) this.#scheduler.relations.sendAlias(alias, message, undefined, source);
       return;
     }
+    if (kind === Kind.CALL_MONITOR) return this.#onCallMonitor(reader);
     if (kind === Kind.SIGNAL) {
       const signal = readSignal(reader, this.#node);
       if (signal !== null) this.#scheduler.onSignal(signal);
@@ -319,6 +320,13 @@ export class Mesh {
       this.#write(source, writeNode, Kind.LOSS_SEEN, node);
       this.#events.onNodeLost(node, reader.u32());
     }
+  }
+
+  #onCallMonitor(reader: TermReader): void {
+    const scheduler = this.#scheduler;
+    const from = scheduler.pidOf(reader.u32(), reader.u32());
+    const to = scheduler.pidOf(reader.u32(), reader.u32());
+    scheduler.relations.onCallMonitor(from, to, scheduler.refOf(reader.u32(), reader.u32(), reader.u32()));
   }
 
   #onLossSeen(thread: number, node: Atom): void {

@@ -15,3 +15,4 @@ export const REMOTE_FLOATS = 12;
 export const ACCEPTED = 13;
 export const ACCEPTED_LARGE = 14;
 export const LOSS_SEEN = 15;
+export const CALL_MONITOR = 16;

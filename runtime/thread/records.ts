@@ -5,6 +5,7 @@
  * - MESSAGE: id and serial of the receiver (32 bits each), the message; ALIAS: the alias's three words (32 bits each),
  *   the message. Nearly all records are these; their pids and references are of this node, and
  *   whoever sent does not matter to the receiver;
+ * - CALL_MONITOR: id and serial of the caller and of the server, then the three words of the reference;
  * - SIGNAL, for all other signals, and for messages with which something goes along (process/tracing.ts): the control
  *   tuple, and its payload if it has one;
  * - REMOTE (from the system thread, of another node): length and number of the connection (32 bits each), 0, or 1
@@ -27,6 +28,8 @@ import { completeSignal, readControl, signalPayload, writeControl, type PendingS
 import type { TermReader } from '../codec/term-reader.ts';
 import type { TermWriter } from '../codec/term-writer.ts';
 import type { Atom } from '../term/atom.ts';
+import type { Pid } from '../term/pid.ts';
+import type { Ref } from '../term/ref.ts';
 import { senderNode, type Signal } from '../term/signal.ts';
 import * as Kind from './record-kinds.ts';
 
@@ -34,21 +37,34 @@ export function writeSignal(writer: TermWriter, signal: Signal): void {
   const isPlain = !('context' in signal);
   if (isPlain && signal.kind === 'send') {
     writer.u8(Kind.MESSAGE);
-    writer.u32(signal.to.id);
-    writer.u32(signal.to.serial);
+    writeOwnPid(writer, signal.to);
     writeSized(writer, signal.message);
   } else if (isPlain && signal.kind === 'sendAlias') {
     writer.u8(Kind.ALIAS);
-    writer.u32(signal.alias.word0);
-    writer.u32(signal.alias.word1);
-    writer.u32(signal.alias.word2);
+    writeOwnRef(writer, signal.alias);
     writeSized(writer, signal.message);
+  } else if (signal.kind === 'monitor' && signal.isCall === true) {
+    writer.u8(Kind.CALL_MONITOR);
+    writeOwnPid(writer, signal.from);
+    writeOwnPid(writer, signal.to as Pid);
+    writeOwnRef(writer, signal.ref);
   } else {
     writer.u8(Kind.SIGNAL);
     writeControl(writer, signal);
     const payload = signalPayload(signal);
     if (payload !== null) writeSized(writer, payload.value);
   }
+}
+
+function writeOwnPid(writer: TermWriter, pid: Pid): void {
+  writer.u32(pid.id);
+  writer.u32(pid.serial);
+}
+
+function writeOwnRef(writer: TermWriter, ref: Ref): void {
+  writer.u32(ref.word0);
+  writer.u32(ref.word1);
+  writer.u32(ref.word2);
 }
 
 function writeSized(writer: TermWriter, term: unknown): void {
