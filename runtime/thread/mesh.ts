@@ -102,6 +102,7 @@ export class Mesh {
       writer: new TermWriter(BATCH_BYTES_FIRST),
       isWriting: false,
       nested: null,
+      calls: 0,
       taken: null,
       unseen: new Map(),
     };
@@ -145,7 +146,15 @@ export class Mesh {
 
   /** False when there is no such thread. @throws `not_sendable` */
   sendSignal(thread: number, signal: Signal): boolean {
+    if (signal.kind === 'monitor' && signal.isCall === true) this.#beforeCall(thread);
     return this.#write(thread, writeSignal, signal) > 0;
+  }
+
+  #beforeCall(thread: number): void {
+    const connection = this.#connections.get(thread);
+    if (connection === undefined) return;
+    if (connection.calls >= BATCH_CALLS_MAX) post(connection);
+    connection.calls += 1;
   }
 
   /** A signal that came from another node for a process of that thread, its payload still encoded. */
@@ -398,6 +407,11 @@ const BATCH_BYTES_FIRST = 4096;
  */
 const BATCH_BYTES_MAX: number = 1 << 16;
 /**
+ * A batch is also sent early when it holds this many calls. Callers wait for their replies, so with all calls in one
+ * batch the two threads would take turns instead of working in parallel.
+ */
+const BATCH_CALLS_MAX = 64;
+/**
  * A larger batch, that of a large message, is handed over with its buffer instead of being copied; small ones leave the
  * buffer in use.
  */
@@ -415,6 +429,8 @@ interface Outgoing {
   isWriting: boolean;
   /** What that has sent. Not null: the batch is to be posted after the record. */
   nested: Uint8Array[] | null;
+  /** The number of calls in the batch. */
+  calls: number;
 }
 
 function post(connection: Outgoing): void {
@@ -422,6 +438,7 @@ function post(connection: Outgoing): void {
   const { port, writer, nested } = connection;
   if (nested !== null) for (const record of nested) writer.bytes(record);
   connection.nested = null;
+  connection.calls = 0;
   const { position } = writer;
   if (position === 0) return;
   if (position > BATCH_BYTES_COPIED) {
