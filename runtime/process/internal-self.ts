@@ -9,6 +9,7 @@ import type { ServerFace } from './crash.ts';
 import { ProcessExit } from './exit.ts';
 import type { Duty, HeldMonitor } from './process-state.ts';
 import type { MailMark } from './receiver.ts';
+import type { RefTable } from './ref-table.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Matcher, Predicate, Self } from './self.ts';
 
@@ -27,7 +28,7 @@ export interface InnerSelf extends Self {
   duty: Duty | null;
   /** Whom its messages are from, which decides their order: itself, or whom it stands in for. */
   readonly sender: Pid;
-  readonly monitors: Map<number, HeldMonitor> | null;
+  readonly monitors: RefTable<HeldMonitor> | null;
   /** As in `processInfo`, which costs as much as the mailbox and the links are long. */
   readonly registeredName: Atom | undefined;
   /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */

@@ -8,6 +8,7 @@ import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import type { ServerFace } from './crash.ts';
 import { Receiver, type Turns } from './receiver.ts';
+import type { RefTable } from './ref-table.ts';
 import type { MonitorOptions, ProcessFunction, ProcessInfo, RemoteName, Self } from './self.ts';
 import type { Link } from './exit-rules.ts';
 
@@ -27,6 +28,8 @@ export interface HeldMonitor {
   readonly hasTag: boolean;
   readonly isRequest: boolean;
   alias: MonitorOptions['alias'] | null;
+  /** Another monitor in the same bucket. */
+  other: HeldMonitor | null;
 }
 
 /** Somebody who monitors the process. `name`: it was asked for by name, from another node. */
@@ -89,7 +92,7 @@ export abstract class ProcessState extends Receiver {
   /** Whether it may have a registered name, to be freed at its end. */
   named = false;
   links: SteadyMap<number | string, Link> | null = null;
-  monitors: Map<number, HeldMonitor> | null = null;
+  monitors: RefTable<HeldMonitor> | null = null;
   watchers: Map<number | string, Watcher> | null = null;
   /** The call whose reply this process waits for, and the first of the calls that wait for its own reply. */
   call: LocalCall | null = null;

@@ -38,7 +38,7 @@ export class Process extends ProcessState implements InnerSelf {
   override deliver(message: unknown, context?: unknown): void {
     const ref = this.call === null && this.monitors === null ? null : answeredBy(message);
     if (ref !== null) {
-      const held = this.monitors?.get(this.scheduler.countOf(ref));
+      const held = this.monitors?.get(ref);
       const request = held?.isRequest === true ? held : this.call;
       if (request?.ref.equals(ref) === true) this.scheduler.relations.demonitor(this, request.ref);
     }
@@ -285,9 +285,7 @@ export class Process extends ProcessState implements InnerSelf {
       pid: this.pid,
       registeredName: this.registeredName,
       links: [...(this.links?.values() ?? [])].filter((link) => link.active).map((link) => link.pid),
-      monitors: [...(this.monitors?.values() ?? [])]
-        .map((monitor) => monitor.object)
-        .concat(this.call?.to ?? []),
+      monitors: (this.monitors?.values() ?? []).map((monitor) => monitor.object).concat(this.call?.to ?? []),
       monitoredBy: [...(this.watchers?.values() ?? []), ...callsTo(this)].map(({ from }) => from),
       trapExit: this.trapping,
       messageQueueLen: this.mailCount,

@@ -17,6 +17,7 @@ import { assertDemonitorOptions } from './assert-options.ts';
 import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from './exit-rules.ts';
 import { createDown, createExitMessage, createNodeDown, DOWN, isDownOf } from './message.ts';
 import { callsTo, LocalCall, OF_REQUEST, type HeldMonitor, type ProcessState } from './process-state.ts';
+import { RefTable } from './ref-table.ts';
 import { ELSEWHERE, GONE } from './remote-delivery.ts';
 import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
 import type { AliasMode, DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from './self.ts';
@@ -30,6 +31,9 @@ interface Home extends Places, Refs, Ways {
 }
 
 const NO_OPTIONS: DemonitorOptions = {};
+/** The sizes of empty tables, as powers of two. Most processes hold few monitors. */
+const MONITOR_BITS_MIN = 2;
+const CALL_BITS_MIN = 8;
 
 export class Relations {
   readonly #scheduler: Home;
@@ -185,7 +189,7 @@ export class Relations {
    */
   onReplySent(alias: Ref): void {
     const call = this.#calls.find(alias);
-    if (call !== null) this.#calls.remove(call);
+    if (call !== undefined) this.#calls.remove(call);
   }
 
   /** A monitor that was asked for together with the spawn of its target: elsewhere the target has it already. */
@@ -205,10 +209,11 @@ export class Relations {
     options: MonitorOptions,
   ): HeldMonitor {
     const { tag, alias = null } = options;
-    const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest: options === OF_REQUEST };
-    if (!held.isRequest) self.noteMonitor(ref); // requests have marks of their own
+    const isRequest = options === OF_REQUEST;
+    const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest, other: null };
+    if (!isRequest) self.noteMonitor(ref); // requests have marks of their own
     if (options.alias !== undefined) this.#aliases.add(self, ref, options.alias);
-    (self.monitors ??= new Map()).set(this.#scheduler.countOf(ref), held);
+    (self.monitors ??= new RefTable<HeldMonitor>(MONITOR_BITS_MIN)).add(held);
     return held;
   }
 
@@ -241,11 +246,11 @@ export class Relations {
     if (!scheduler.isOwnNode(ref.nodeAtom, ref.creation)) {
       throw runtimeError('not_local', { operation: 'demonitor', target: ref.toString() });
     }
-    const held = self.monitors?.get(this.#scheduler.countOf(ref));
-    const isHeld = held !== undefined && sameRef(held.ref, ref);
+    const held = self.monitors?.get(ref);
+    const isHeld = held !== undefined;
     const found = isHeld || this.#endCall(self, ref);
     if (isHeld) {
-      self.monitors?.delete(this.#scheduler.countOf(ref));
+      self.monitors?.delete(held);
       if (held.alias !== null && held.alias !== 'explicitUnalias') this.#aliases.drop(self, scheduler.countOf(ref));
       this.#unwatch(self, held);
     }
@@ -317,9 +322,9 @@ export class Relations {
   onDown(ref: Ref, to: Pid, reason: unknown): void {
     const self = this.#scheduler.find(to);
     if (self?.call?.server === null && sameRef(self.call.ref, ref)) return this.#failCall(self.call, reason);
-    const held = self?.monitors?.get(this.#scheduler.countOf(ref));
-    if (self === undefined || held === undefined || !sameRef(held.ref, ref)) return;
-    self.monitors?.delete(this.#scheduler.countOf(ref));
+    const held = self?.monitors?.get(ref);
+    if (self === undefined || held === undefined) return;
+    self.monitors?.delete(held);
     if (held.alias !== null && held.alias !== 'explicitUnalias') this.#aliases.drop(self, this.#scheduler.countOf(ref));
     // the very references that the process has: it may have kept them in a Map
     self.deliver(createDown(held.ref, held.object, reason, held.hasTag ? held.tag : DOWN));
@@ -338,7 +343,7 @@ export class Relations {
   /** Delivers a message to an alias of this thread, if it is still active. `source` is the sending thread, if known. */
   sendAlias(ref: Ref, message: unknown, context?: unknown, source?: number): void {
     const call = this.#calls.find(ref);
-    if (call !== null) {
+    if (call !== undefined) {
       // If the reply comes from the server's thread, `onReplySent` has already ended the monitor there.
       if (source === pidThread(call.to)) this.#calls.remove(call);
       else this.#cancelCall(call);
@@ -396,7 +401,7 @@ export class Relations {
       if (isFatal) self.links?.delete(key);
       else this.#breakLink(self, key, pid, copyTerm(reason));
     }
-    for (const held of [...(self.monitors?.values() ?? [])]) {
+    for (const held of self.monitors?.values() ?? []) {
       const there = held.target === null ? held.node === place : this.#remote.isAt(held.target, place);
       if (there) this.onDown(held.ref, self.pid, copyTerm(reason));
     }
@@ -411,8 +416,8 @@ export class Relations {
     const scheduler = this.#scheduler;
     if (self.aliases !== null) for (const count of self.aliases) this.#aliases.forget(count);
     if (self.monitors !== null) {
-      for (const [count, held] of self.monitors) {
-        if (held.alias !== null) this.#aliases.forget(count);
+      for (const held of self.monitors.values()) {
+        if (held.alias !== null) this.#aliases.forget(scheduler.countOf(held.ref));
         this.#unwatch(self, held);
       }
     }
@@ -507,87 +512,38 @@ class Aliases {
   }
 }
 
-const BUCKETS_MIN = 256;
-
 /**
  * The pending calls between processes of one node. Each behaves like `monitor(server, { alias: 'replyDemonitor' })`
  * but needs one record instead of three. A process has at most one such call. Its further concurrent calls use ordinary
  * monitors.
- *
- * By the running number of the reference, in buckets of its own: a Map under such churn lays out a new table again and
- * again, and each old one keeps its successor from the quick part of garbage collection.
  */
 class LocalCalls {
-  #buckets: (LocalCall | null)[] = createBuckets(BUCKETS_MIN);
-  #size = 0;
+  readonly #byRef = new RefTable<LocalCall>(CALL_BITS_MIN);
 
   add(call: LocalCall): void {
     const { caller, server } = call;
+    this.#byRef.add(call);
     if (caller !== null) caller.call = call;
-    if (server !== null) {
-      call.next = server.callers;
-      if (call.next !== null) call.next.previous = call;
-      server.callers = call;
-    }
-    if (this.#size === this.#buckets.length) this.#grow();
-    this.#size += 1;
-    this.#put(call);
+    if (server === null) return;
+    call.next = server.callers;
+    if (call.next !== null) call.next.previous = call;
+    server.callers = call;
   }
 
-  #put(call: LocalCall): void {
-    const index = this.#indexOf(call.ref);
-    call.other = this.#buckets[index] as LocalCall | null;
-    this.#buckets[index] = call;
-  }
-
-  #indexOf(ref: Ref): number {
-    return ref.word0 & (this.#buckets.length - 1);
-  }
-
-  #grow(): void {
-    const before = this.#buckets;
-    this.#buckets = createBuckets(before.length * 2);
-    for (let call of before) {
-      while (call !== null) {
-        const { other } = call as LocalCall;
-        this.#put(call);
-        call = other;
-      }
-    }
-  }
-
-  find(ref: Ref): LocalCall | null {
-    let call = this.#buckets[this.#indexOf(ref)] as LocalCall | null;
-    while (call !== null && !sameRef(call.ref, ref)) call = call.other;
-    return call;
+  find(ref: Ref): LocalCall | undefined {
+    return this.#byRef.get(ref);
   }
 
   /** Links to others are cut: what has grown old must not keep what is younger. */
   remove(call: LocalCall): void {
     const { caller, server, next, previous } = call;
-    this.#take(call);
+    this.#byRef.delete(call);
     if (caller !== null) caller.call = null;
     if (next !== null) next.previous = previous;
     if (previous !== null) previous.next = next;
     else if (server !== null) server.callers = next;
-    call.next = call.previous = call.other = null;
+    call.next = call.previous = null;
   }
-
-  #take(call: LocalCall): void {
-    this.#size -= 1;
-    const index = this.#indexOf(call.ref);
-    let one = this.#buckets[index] as LocalCall;
-    if (one === call) {
-      this.#buckets[index] = call.other;
-      return;
-    }
-    while (one.other !== call) one = one.other as LocalCall;
-    one.other = call.other;
-  }
-}
-
-function createBuckets(count: number): (LocalCall | null)[] {
-  return new Array<LocalCall | null>(count).fill(null);
 }
 
 /** A thread's number, or a node. */

@@ -38,8 +38,7 @@ export function monitorForAnswer(self: Self, pid: Pid): Ref {
 
 /** Whether its answer is still to come. */
 export function isOpen(self: Self, ref: Ref): boolean {
-  const { monitors, scheduler } = innerOf(self);
-  return monitors?.has(scheduler.countOf(ref)) === true;
+  return innerOf(self).monitors?.get(ref) !== undefined;
 }
 
 /**
