@@ -170,6 +170,8 @@ export class Mesh {
 
   /** How many bytes the record takes; 0 when there is no such thread. @throws `not_sendable` */
   forward(systemThread: number, node: Atom, signal: Signal): number {
+    // A call to another node begins with an ordinary monitor.
+    if (signal.kind === 'monitor') this.#beforeCall(systemThread);
     return this.#write(systemThread, writeForward, node, signal);
   }
 
