@@ -3,6 +3,7 @@
  * garbage collector. They are split into shards, so that growing a hash table never blocks the thread for long.
  * Recently used entries are also held as objects, in a write-back cache.
  */
+import { sameBallot } from '../../paxos/ballot.ts';
 import { bytesOf, isSettled, type Entries } from '../../paxos/entries.ts';
 import type { Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import { packEntry, unpackEntry } from '../entry-fields.ts';
@@ -181,14 +182,18 @@ export class KeyTable implements Entries {
       });
   }
 
-  /** A finished put or erasure is unlikely to be used again, so it is packed while it is in the CPU cache. */
+  /**
+   * A finished put or erasure is unlikely to be used again, so it is packed while it is in the CPU cache. A key that a
+   * change has deleted stays, because a lock is often taken again. Only a change leaves a promise for its next ballot.
+   */
   #deselect(): void {
     const held = this.#held;
     this.#key = this.#held = null;
     if (held === null) return;
     this.#count(held);
-    const { cell, chosen } = held.entry;
-    const isDone = chosen && cell !== null && cell !== held.packed?.cell && (cell.once || !cell.live);
+    const { cell, chosen, promised, acceptedAt } = held.entry;
+    const isNew = chosen && cell !== null && cell !== held.packed?.cell;
+    const isDone = isNew && (cell.once || (!cell.live && sameBallot(promised, acceptedAt)));
     if (isDone || this.#cachedBytes > CACHED_BYTES_MAX) this.#evict(held);
   }
 

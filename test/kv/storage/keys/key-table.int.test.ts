@@ -136,3 +136,15 @@ test('a tombstone that is retained until a deadline is counted, but is not liste
   table.set('key', { ...entry, cell, chosen: true, seen: null });
   assert.deepEqual([table.tombstones, unsettledOf(table)], [1, []]);
 });
+
+test('a tombstone is packed at once, unless its proposer was promised the next ballot', () => {
+  const acceptedAt: Ballot = { epoch: 1, round: 1, proposer: 1 };
+  const staysCached = (promised: Ballot): boolean => {
+    const table = new KeyTable();
+    const cell = makeCell(TOMBSTONE, null, acceptedAt);
+    table.set('lock', { ...entryOf(new Random(1), 1), promised, acceptedAt, cell, chosen: true });
+    table.get('other');
+    return table.get('lock')?.cell === cell;
+  };
+  assert.deepEqual([staysCached(acceptedAt), staysCached({ ...acceptedAt, round: 2 })], [false, true]);
+});
