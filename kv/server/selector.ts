@@ -89,9 +89,12 @@ export class Prefixes<T> {
     if (starts?.size === 0) this.#lengths.delete(start.length);
   }
 
-  *candidates(key: string): Generator<T> {
-    const body = bodyOf(key);
-    for (const [length, starts] of this.#lengths) yield* starts.get(body.slice(0, length)) ?? [];
+  candidates(key: string): T[] {
+    const found: T[] = [];
+    const from = headSize(key);
+    for (const [length, starts] of this.#lengths)
+      starts.get(key.slice(from, from + length))?.forEach((item) => found.push(item));
+    return found;
   }
 }
 

@@ -4,9 +4,9 @@
  *   { learned, Id, Bytes }               in order: a key and its cell, a key that is forgotten, or a gap
  *   { taken, Pid, Id, Count }            so many of these were taken: as many more may be sent
  *
- * Id is the watcher's own.
+ * Id is the watcher's own. A watcher on the learner's thread gets the entries themselves instead of Bytes.
  */
-import { messageOf, nameAtom, tuple3 } from '../../../runtime/internal.ts';
+import { messageOf, nameAtom, NodeLocal, tuple3 } from '../../../runtime/internal.ts';
 import { isPid, isTagged, tuple, type Atom, type Pid } from '../../../runtime/index.ts';
 import { unlessUnreadable } from '../../errors.ts';
 import type { Fed, GapReason } from './learner.ts';
@@ -45,6 +45,11 @@ export function learnedTerm(id: number, list: readonly Fed[]): unknown {
   return tuple3(LEARNED, id, bytes);
 }
 
+/** Cells never change, so a watcher on the same thread can share them. That saves encoding and checking each one. */
+export function sharedLearnedTerm(id: number, list: readonly Fed[]): unknown {
+  return tuple3(LEARNED, id, new NodeLocal(list));
+}
+
 export function isLearnedTerm(term: unknown): term is readonly [Atom, number, unknown] {
   return isTagged(term, LEARNED, 3);
 }
@@ -59,6 +64,10 @@ export interface Learned {
 }
 
 export function readLearned(bytes: unknown, selects: Selects): Learned {
+  if (bytes instanceof NodeLocal) {
+    const shared = bytes.value as readonly Fed[];
+    return { list: shared, count: shared.length, fault: null };
+  }
   const list: Fed[] = [];
   let count = 1;
   try {

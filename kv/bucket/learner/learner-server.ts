@@ -17,7 +17,7 @@ import {
 import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
 import { StoreServer } from '../../server/store-server.ts';
 import { isExternal } from '../external.ts';
-import { isTakenTerm, learnedTerm } from './feed-terms.ts';
+import { isTakenTerm, learnedTerm, sharedLearnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
 import { isSelector, type Selector } from '../../server/selector.ts';
 import { takePart, type BucketContext } from '../context.ts';
@@ -97,8 +97,9 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Buck
     const { self } = this;
     // A watcher that subscribes again, for example after a lost reply, has abandoned its previous feed.
     this.#drop(pid, learned);
+    const termOf = innerOf(self).scheduler.find(pid) === undefined ? learnedTerm : sharedLearnedTerm;
     const send = (list: readonly Fed[]): void => {
-      if (!self.signal.aborted) self.send(pid, learnedTerm(id, list));
+      if (!self.signal.aborted) self.send(pid, termOf(id, list));
     };
     const feed = new Feed(selector, entriesMax, send, pid.node === self.node ? null : pid.nodeAtom);
     const monitor = self.monitor(pid);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { learnedTerm, readLearned } from '../../../../kv/bucket/learner/feed-terms.ts';
+import { learnedTerm, readLearned, sharedLearnedTerm } from '../../../../kv/bucket/learner/feed-terms.ts';
 import { assertStorable, PROBE_KEY } from '../../../../kv/storage/storable.ts';
 import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../../../kv/key.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
@@ -10,6 +10,7 @@ import { fieldsOf, readAll, readCell, writeCell } from '../../../../kv/storage/f
 import { HISTORY_MAX } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Bind, Cell } from '../../../../kv/paxos/messages.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
+import { copyTerm, termToText, textToTerm } from '../../../../runtime/internal.ts';
 import { atom, internedAtomCount } from '../../../../runtime/term/atom.ts';
 import { anyTerm } from '../../../kit/arbitrary-terms.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
@@ -97,6 +98,14 @@ test('a watcher has a gap for what no member could hold, and for a key that he d
     const { list, count, fault } = readLearned(bytes, (key) => key.startsWith(TEXT));
     assert.deepEqual([list.length, count, typeof fault], [1, 3, 'string']);
   }
+});
+
+test('a watcher shares the entries of a learner on its thread, but another node cannot claim to be one', () => {
+  const fed = [{ kind: 'cell', key: TEXT, cell }] as const;
+  const term = sharedLearnedTerm(1, fed);
+  assert.equal(readLearned((copyTerm(term) as unknown[])[2], Boolean).list, fed);
+  const { list, fault } = readLearned((textToTerm(termToText(term)) as unknown[])[2], Boolean);
+  assert.deepEqual([list, typeof fault], [[], 'string']);
 });
 
 /** Encoded by hand, so that no atom is made. */
