@@ -3,11 +3,10 @@ import { Exit, type Self } from '../../runtime/index.ts';
 import { innerOf, nobodyOf, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
 import { streamCells } from '../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';
-import type { LocalRequest } from '../bucket/requests.ts';
 import { noQuorum } from '../errors.ts';
 import { accepted, decodeValue, encodeValue } from '../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../operations/kv-options.ts';
-import { plain, type Style } from '../operations/results.ts';
+import { plain } from '../operations/results.ts';
 import { refuseUnanswered, runHere } from '../operations/run-request.ts';
 import { TOMBSTONE, versionOf, type Change } from '../paxos/change.ts';
 import type { Cell } from '../paxos/messages.ts';
@@ -36,7 +35,8 @@ const HINTS_MAX = 10_000;
 /** What the proposer's step has made of a change function. */
 export type Applied = ChangeResult | { readonly error: unknown };
 
-const asRegister = plain((outcome) => (outcome.kind === 'ok' ? registerOf(outcome.cell) : null));
+/** `runHere` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
+const asRead = plain((outcome) => ({ found: outcome.kind === 'ok' ? registerOf(outcome.cell) : null }));
 const asApplied = plain(({ result }) => result as Applied);
 
 export class PaxosRegisters implements Registers {
@@ -49,14 +49,20 @@ export class PaxosRegisters implements Registers {
   }
 
   read(key: RegisterKey, options: BackendOptions = {}): Promise<Versioned | null> {
-    return this.#run({ kind: 'get', key, timeoutMs: TIMEOUT_MS_DEFAULT, ...options }, asRegister);
+    const request = { kind: 'get', key, timeoutMs: TIMEOUT_MS_DEFAULT, ...options } as const;
+    return runHere(this.#at, this.#bucket, request, {}, asRead).then((read) =>
+      read === null ? this.#refuse() : read.found,
+    );
   }
 
-  async change(key: RegisterKey, change: RegisterChange, options: BackendOptions = {}): Promise<ChangeResult> {
-    const request = { kind: 'change', key, change: changeOfCell(change), timeoutMs: TIMEOUT_MS_DEFAULT } as const;
-    const applied = await this.#run({ ...request, ...options }, asApplied);
-    if ('error' in applied) throw applied.error;
-    return applied;
+  change(key: RegisterKey, fn: RegisterChange, options: BackendOptions = {}): Promise<ChangeResult> {
+    const change = changeOfCell(fn);
+    const request = { kind: 'change', key, change, timeoutMs: TIMEOUT_MS_DEFAULT, ...options } as const;
+    return runHere(this.#at, this.#bucket, request, {}, asApplied).then((applied) => {
+      if (applied === null) return this.#refuse();
+      if ('error' in applied) throw applied.error;
+      return applied;
+    });
   }
 
   /** Members list keys without their values, so each register is read afterwards. */
@@ -82,15 +88,9 @@ export class PaxosRegisters implements Registers {
     };
   }
 
-  async #run<T>(request: LocalRequest, style: Style<T>): Promise<T> {
-    const done = await runHere(this.#at, this.#bucket, request, {}, boxed(style));
-    return done === null ? refuseNextTurn(this.#at.env, noQuorum(this.#bucket)) : done.value;
+  #refuse(): Promise<never> {
+    return refuseNextTurn(this.#at.env, noQuorum(this.#bucket));
   }
-}
-
-/** `runHere` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
-function boxed<T>({ answer }: Style<T>): Style<{ readonly value: T }> {
-  return plain((outcome) => ({ value: answer(outcome) }));
 }
 
 export function registerOf(cell: Cell | null): Versioned | null {

@@ -69,7 +69,7 @@ function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits
         stopWaiting();
         const forget = (): void => (unlistenOwner(), channel.forget());
         const grant = { name, token: event.token, isExclusive: permits === 1, onLost };
-        resolve((hold = new LockHold(grant, { ...channel, forget }, client.lease, at.env)));
+        resolve((hold = new LockHold(grant, { send: channel.send, forget }, client.lease, at.env)));
       } else if (event.kind === 'unavailable') withdraw(null);
       else if (event.kind === 'failed') withdraw(fromSentError(event.error));
       else if (event.kind !== 'disconnected' || mode !== 'wait')

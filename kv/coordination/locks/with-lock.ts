@@ -54,7 +54,7 @@ export function withLock<T>(
 export function withLock<T>(key: unknown, options: WithLockOptions, fn: LockedFunction<T, Hold>): Promise<T>;
 export async function withLock<T>(key: unknown, second: unknown, third?: unknown): Promise<T> {
   const [options, fn] = readArguments<T>('withLock', second, third);
-  return runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
+  return await runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
 }
 
 /**
@@ -113,8 +113,14 @@ export async function runWithLocks<T>(
   const scope = new LockScope(at, options.signal, keys.length);
   const acquired = scope.acquireAll(request, keys, options.timeoutMs);
   for (const key of keys) warnIfStuck(at, key, acquired);
-  // A release without a quorum would delay the rejection beyond the caller's timeout.
-  const holds = await acquired.catch((error: unknown) => (void scope.release(), Promise.reject(error as Error)));
+  let holds;
+  try {
+    holds = await acquired;
+  } catch (error) {
+    // A release without a quorum would delay the rejection beyond the caller's timeout.
+    void scope.release();
+    throw error;
+  }
   try {
     if (holds !== null)
       return await scope.run(() => (at.whereis(STOPPING) === undefined ? fn(holds) : lateWork.run(true, fn, holds)));
@@ -157,8 +163,12 @@ class LockScope {
     for (const key of keys.toSorted()) {
       if (this.#holds.has(key)) continue;
       const limits = { signal: this.#signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) };
-      const granted = acquire(at, { ...request, name: nameInKey(key), onLost: this.#lose }, limits);
-      const hold = await granted.catch((error: unknown) => Promise.reject(this.#loss ?? (error as Error)));
+      let hold;
+      try {
+        hold = await acquire(at, { name: nameInKey(key), onLost: this.#lose, ...request }, limits);
+      } catch (error) {
+        throw this.#loss ?? error;
+      }
       if (hold === null) return null;
       this.#holds.set(key, hold);
       this.#cleanups.push(noteFunctionHold(at, key));
@@ -170,11 +180,11 @@ class LockScope {
     // Other code may have blocked this thread since the grant. No await may separate the last check from the call.
     for (let verdict; (verdict = this.#pendingVerdict()) !== null;) await verdict;
     if (this.#loss !== null) throw this.#loss;
-    const work = (async () => fn())().then(
-      (value) => ({ value }),
-      (error: unknown) => ({ error }),
-    );
-    let outcome = await Promise.race([work, new Promise<null>((resolve) => (this.#onLoss = () => resolve(null)))]);
+    const work = outcomeOf(fn);
+    let outcome = await new Promise<Outcome<T> | null>((resolve) => {
+      this.#onLoss = () => resolve(null);
+      void work.then(resolve);
+    });
     for (let verdict; (verdict = this.#pendingVerdict()) !== null;) await verdict;
     const loss = this.#loss as StoreError | null;
     if (loss === null && outcome !== null)
@@ -190,9 +200,10 @@ class LockScope {
     throw outcome !== null && 'error' in outcome ? withCause(loss as StoreError, outcome.error) : loss;
   }
 
-  async release(): Promise<void> {
+  release(): Promise<unknown> {
     for (const cleanup of this.#cleanups) cleanup();
-    await Promise.all(Array.from(this.#holds.values(), (hold) => hold.release()));
+    const releases = [...this.#holds.values()].map((hold) => hold.release());
+    return releases.length === 1 ? (releases[0] as Promise<void>) : Promise.all(releases);
   }
 
   #pendingVerdict(): Promise<void> | null {
@@ -215,6 +226,16 @@ class LockScope {
 
   #logLateFailure({ key }: Hold, error: unknown): void {
     log(this.#at, { code: 'lock_function_failed', key: describeValue(key), detail: messageOf(error) });
+  }
+}
+
+type Outcome<T> = { readonly value: T } | { readonly error: unknown };
+
+async function outcomeOf<T>(fn: () => T | PromiseLike<T>): Promise<Outcome<T>> {
+  try {
+    return { value: await fn() };
+  } catch (error) {
+    return { error };
   }
 }
 

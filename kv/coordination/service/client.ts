@@ -26,7 +26,7 @@ import { ThreadLease } from './thread-lease.ts';
 export type ClientEvent = ChannelEvent | { readonly kind: 'disconnected' } | { readonly kind: 'closed' };
 
 export interface Channel {
-  send(command: Exclude<ChannelCommand, OpenChannel>): void;
+  readonly send: (command: Exclude<ChannelCommand, OpenChannel>) => void;
   /** Stops the events. It does not tell the server. */
   forget(): void;
 }
@@ -107,8 +107,9 @@ export class ServiceClient {
   }
 
   #send(id: number, command: ChannelCommand): void {
+    // The spread comes last. On Node.js 20, a field after a spread costs more than sending the message.
     if (this.#server !== undefined)
-      this.#at.send(this.#pid, this.#server, castTerm({ ...command, client: this.#pid, id }));
+      this.#at.send(this.#pid, this.#server, castTerm({ client: this.#pid, id, ...command }));
   }
 
   #drop(id: number): void {

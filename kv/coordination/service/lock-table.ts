@@ -8,6 +8,7 @@ import { describeValue, equalTerms, Fifo, Line, onAbort } from '../../../runtime
 import {
   nameInKey,
   type HintListener,
+  type RegisterChange,
   type RegisterKey,
   type Registers,
   type Versioned,
@@ -97,7 +98,8 @@ export class LockTable {
   #unsubscribe: (() => void) | null = null;
   #requestCount = 0;
   #lastId = 0;
-  #workers = 0;
+  #operations = 0;
+  #isStartDue = false;
   #failures = 0;
 
   /** It runs until `signal` aborts. */
@@ -122,14 +124,16 @@ export class LockTable {
   }
 
   acquire(spec: LockRequest, pid: Pid, notify: TrackedRequest['notify']): TrackedRequest {
-    const progress = { state: 'new', isSent: false, data: spec.data, next: null } as const;
     const request: TrackedRequest = {
       id: ++this.#lastId,
       spec,
       pid,
       sinceMs: this.#env.systemTime(),
       notify,
-      ...progress,
+      state: 'new',
+      isSent: false,
+      data: spec.data,
+      next: null,
     };
     const queue = this.#queueOf(spec.key);
     const isCrowded = queue.requests.size >= QUEUED_MAX || (queue.overflow?.size ?? 0) > 0;
@@ -274,29 +278,38 @@ export class LockTable {
     this.#schedule(queue);
   }
 
-  /** Workers start at the end of the turn, so that a release and the next request share one change. */
+  /** Operations start at the end of the turn, so that a release and the next request share one change. */
   #schedule(queue: LocalQueue): void {
     if (queue.isScheduled) return;
     queue.isScheduled = true;
-    this.#scheduled.push(queue);
-    if (this.#workers === OPERATIONS_MAX) return;
-    this.#workers += 1;
-    this.#env.endOfTurn(() => void this.#work());
+    this.#enqueue(queue);
   }
 
-  async #work(): Promise<void> {
-    for (let queue; !this.#signal.aborted && (queue = this.#scheduled.shift()) !== undefined;) {
+  #enqueue(queue: LocalQueue): void {
+    this.#scheduled.push(queue);
+    if (this.#isStartDue) return;
+    this.#isStartDue = true;
+    this.#env.endOfTurn(this.#startOperations);
+  }
+
+  readonly #startOperations = (): void => {
+    while (this.#operations < OPERATIONS_MAX && !this.#signal.aborted) {
+      const queue = this.#scheduled.shift();
+      if (queue === undefined) break;
       const operation = this.#nextOperation(queue);
       if (operation === null) {
         this.#rest(queue);
         continue;
       }
-      const failure = await operation.then(() => null, asStoreError);
-      if (failure !== null) await this.#onFailure(queue, failure);
-      this.#scheduled.push(queue);
+      const onEnd = (): void => {
+        this.#operations -= 1;
+        this.#enqueue(queue);
+      };
+      this.#operations += 1;
+      void operation.then(onEnd, (error: unknown) => this.#onFailure(queue, asStoreError(error)).then(onEnd));
     }
-    this.#workers -= 1;
-  }
+    this.#isStartDue = false;
+  };
 
   /** Starts the operation that the queue needs most, or returns null if it needs none. */
   #nextOperation(queue: LocalQueue): Promise<unknown> | null {
@@ -313,9 +326,7 @@ export class LockTable {
     if (lease !== null && (hasAbandoned || requests.some(needsWrite)))
       return this.#write(queue, batchOf(requests), lease);
     const isOfInterest = isWatched || requests.some(({ state }) => state === 'held');
-    return isOfInterest && queue.hintedVersion > queue.version
-      ? this.#refresh(queue, () => this.#registers.read(queue.key))
-      : null;
+    return isOfInterest && queue.hintedVersion > queue.version ? this.#refresh(queue, null) : null;
   }
 
   async #write(queue: LocalQueue, batch: readonly TrackedRequest[], lease: LeaseId): Promise<void> {
@@ -325,7 +336,7 @@ export class LockTable {
     const change = queueChange(this.#updateOf(queue, batch, lease), queue.isUncertain);
     for (const request of added) request.isSent = true;
     const startedMs = this.#env.now();
-    const entries = await this.#refresh(queue, async () => (await this.#registers.change(queue.key, change)).current);
+    const entries = await this.#refresh(queue, change);
     queue.changeMs = this.#env.now() - startedMs;
     queue.isUncertain = false;
     if (this.#lease.current() !== lease) return;
@@ -355,15 +366,18 @@ export class LockTable {
     return { lease, requests, late, statusOf: (id) => this.#leases.status(id), systemMs };
   }
 
-  /** Runs an operation and takes its result as the view, unless a hint has brought a newer version meanwhile. */
-  async #refresh(queue: LocalQueue, operation: () => Promise<Versioned | null>): Promise<readonly QueueEntry[]> {
-    const { hints, hintedVersion, version } = queue;
+  /** Reads or changes the register. The result is the new view, unless a hint has brought a newer one meanwhile. */
+  async #refresh(queue: LocalQueue, change: RegisterChange | null): Promise<readonly QueueEntry[]> {
+    const { key, hints, hintedVersion, version } = queue;
     const watchers = [...(queue.watchers ?? [])];
     queue.hintedVersion = 0;
-    const found = await operation().catch((error: unknown) => {
+    let found;
+    try {
+      found = change === null ? await this.#registers.read(key) : (await this.#registers.change(key, change)).current;
+    } catch (error) {
       queue.hintedVersion = Math.max(queue.hintedVersion, hintedVersion);
       throw error;
-    });
+    }
     const hadHints = queue.hints !== hints;
     if (hadHints && found === null) queue.hintedVersion = Infinity;
     // A missing register has no version, so it may be older than the view that a hint has brought meanwhile.
