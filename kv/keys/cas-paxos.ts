@@ -103,15 +103,18 @@ export async function changeRegister(
   // not called: what follows its first `await` would be done although the change is refused
   if (isAsyncFunction(change)) throw notAtOnce();
   const encoded = accepted(of, encodeKey(key));
-  const applied = await asOperation(bucket, 'change', key, () =>
+  return await asOperation(bucket, 'change', key, () =>
     withLifetime(read, options, ({ lifetime, timeoutMs }) => {
       const at = runningScheduler();
       if (at === null) return refuseNoNode();
       const deadline = at.env.now() + timeoutMs;
       const target: Target = { bucket, key: encoded, lifetime: lifetime ?? 'kept', guard, deadline };
       return (localBucket(at, bucket) === undefined ? changeBySwaps : changeHere)(at, target, change, options);
-    }),
+    }).then(unlessFailed),
   );
+}
+
+function unlessFailed(applied: Applied): Changed {
   if (applied.kind === 'failed' || applied.kind === 'refused') throw applied.error;
   return applied;
 }
