@@ -2,12 +2,12 @@
  * `quorate`: the replicated key-value store, locks, leader election, cron jobs and singleton actors. docs/api.md lists
  * the exports, and docs/guarantees.md describes their behavior under failure.
  */
-export type { ChangeFunction } from './operations/apply-change.ts';
+export type { ChangeFunction } from './bucket/operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
 export type { BucketOptions } from './bucket/bucket.ts';
 export { POSTGRES_SCHEMA } from './backends/postgres/sql.ts';
-export { CASPaxos } from './keys/cas-paxos.ts';
-export type { QueryFunction } from './keys/cas-paxos.ts';
+export { CASPaxos } from './store/cas-paxos.ts';
+export type { QueryFunction } from './store/cas-paxos.ts';
 export { Cluster } from './node/cluster.ts';
 export type { ClusterEvents } from './node/cluster.ts';
 export type { BucketStatus, ClusterStatus, ConfigStatus, MemberStatus } from './membership/status.ts';
@@ -15,11 +15,11 @@ export type { ClusterOptions } from './membership/options.ts';
 export type { RequestOptions } from './membership/ask.ts';
 export type { Condition } from './membership/log-messages.ts';
 export { defaultDataDir } from './storage/default-directory.ts';
-export type { ReplicaStatus, StatusResult } from './keys/instance-status.ts';
+export type { ReplicaStatus, StatusResult } from './store/instance-status.ts';
 export { StateError, StoreError } from './errors.ts';
 export type { OutcomeOfFailure, StoreErrorCode } from './errors.ts';
 export type { Invalid } from './key.ts';
-export { DEFAULT_BUCKET } from './operations/kv-options.ts';
+export { DEFAULT_BUCKET } from './bucket/operations/kv-options.ts';
 export type {
   CommonOptions,
   GetOptions,
@@ -32,13 +32,13 @@ export type {
   WaitOptions,
   WatchOptions,
   WriteOptions,
-} from './operations/kv-options.ts';
+} from './bucket/operations/kv-options.ts';
 export type { Health } from './node/health.ts';
 export type { HealthReason } from './node/log-messages.ts';
 export type { HealthListen } from './node/health-server.ts';
 export type { BucketMetrics, Metrics, PeerMetrics } from './node/metrics.ts';
 export { PauseUntil } from './node/pause-until.ts';
-export type { HeldLock, HoldState, UnderLock } from './operations/holding.ts';
+export type { HeldLock, HoldState, UnderLock } from './bucket/operations/holding.ts';
 export { leader } from './coordination/leader.ts';
 export type { LeaderInfo, Leadership } from './coordination/leader.ts';
 export type { Hold } from './coordination/locks/hold.ts';
@@ -55,12 +55,20 @@ export type {
   WebLockOptions,
   WebLocksSnapshot,
 } from './coordination/locks/web-locks.ts';
-export { PaxosKV } from './keys/paxos-kv.ts';
-export { Paxtor } from './paxtor.ts';
-export { kv, type KvEntry } from './keys/kv.ts';
-export type { Failed, Found, GetResult, KeysResult, NotFound, PutResult, Refused } from './operations/results.ts';
-export type { ObserverPage } from './observe/observe.ts';
-export type { ObserveOptions } from './observe/options.ts';
+export { PaxosKV } from './store/paxos-kv.ts';
+export { Paxtor } from './coordination/paxtor.ts';
+export { kv, type KvEntry } from './store/kv.ts';
+export type {
+  Failed,
+  Found,
+  GetResult,
+  KeysResult,
+  NotFound,
+  PutResult,
+  Refused,
+} from './bucket/operations/results.ts';
+export type { ObserverPage } from './node/dashboard/observe.ts';
+export type { ObserveOptions } from './node/dashboard/options.ts';
 export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';
@@ -77,10 +85,10 @@ export type { SingletonChildOptions } from './coordination/singletons/names.ts';
 export type { SingletonOptions } from './coordination/singletons/options.ts';
 export type { SingletonPlacement } from './coordination/singletons/placement.ts';
 export type { SingletonSpec } from './coordination/singletons/spec.ts';
-export { Versions } from './keys/versions.ts';
-export type { Version } from './keys/versions.ts';
-export { waitForBucket } from './operations/wait-for-bucket.ts';
-export type { WatchEvent } from './watch/watcher.ts';
+export { Versions } from './store/versions.ts';
+export type { Version } from './store/versions.ts';
+export { waitForBucket } from './bucket/operations/wait-for-bucket.ts';
+export type { WatchEvent } from './store/watch/watcher.ts';
 export type { GapReason } from './bucket/learner/learner.ts';
 export { startQuorate } from './node/quorate.ts';
 export type { Quorate } from './node/quorate.ts';

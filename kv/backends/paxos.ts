@@ -5,14 +5,14 @@ import { streamCells } from '../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';
 import { noQuorum } from '../errors.ts';
 import { accepted, decodeValue, encodeValue } from '../key.ts';
-import { TIMEOUT_MS_DEFAULT } from '../operations/kv-options.ts';
-import { plain } from '../operations/results.ts';
-import { refuseUnanswered, runHere } from '../operations/run-request.ts';
+import { TIMEOUT_MS_DEFAULT } from '../bucket/operations/kv-options.ts';
+import { plain } from '../bucket/operations/results.ts';
+import { refuseUnanswered, runHere } from '../bucket/operations/run-request.ts';
 import { TOMBSTONE, versionOf, type Change } from '../paxos/change.ts';
 import type { Cell } from '../paxos/messages.ts';
-import { sleepInProcess } from '../server/processes.ts';
-import { selectsOf } from '../server/selector.ts';
-import { Subscription, type WatchPlan } from '../watch/subscription.ts';
+import { sleepInProcess } from '../common/processes.ts';
+import { selectsOf } from '../common/selector.ts';
+import { Subscription, type WatchPlan } from '../bucket/learner/subscription.ts';
 import {
   KEEP,
   type BackendOptions,

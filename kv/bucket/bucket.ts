@@ -7,8 +7,8 @@ import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from
 import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, presentEnv } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
-import { acceptorName } from '../server/bucket-names.ts';
-import { markInternal } from '../server/processes.ts';
+import { acceptorName } from '../common/bucket-names.ts';
+import { markInternal } from '../common/processes.ts';
 import { createBucketContext, type SweepTimes } from './context.ts';
 import { isExternal } from './external.ts';
 import { bucketTree } from './tree.ts';

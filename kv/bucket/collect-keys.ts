@@ -9,8 +9,8 @@ import { newestChange } from '../paxos/change.ts';
 import { joined } from '../paxos/entries.ts';
 import type { Ballot, Cell, Config, Entry, Key, Member, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameMember } from '../paxos/quorum.ts';
-import { acceptorName, proposerName } from '../server/bucket-names.ts';
-import { tellTrouble } from '../server/cast.ts';
+import { acceptorName, proposerName } from '../common/bucket-names.ts';
+import { tellTrouble } from '../common/cast.ts';
 import { shardAt, SHARDS } from '../storage/keys/shards.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
@@ -19,7 +19,7 @@ import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
 import { lookInTurn } from './looks.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 import { readiness, tryCall } from './readiness.ts';
-import type { Selector } from '../server/selector.ts';
+import type { Selector } from '../common/selector.ts';
 
 const VOTES_MS = 10_000;
 /** No other member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */

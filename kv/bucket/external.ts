@@ -1,10 +1,10 @@
-/** What a bucket does differently in Postgres and Redis mode. Its proposer is then the one in kv/external/. */
+/** What a bucket does differently in Postgres and Redis mode. Its proposer is then the one in kv/node/external/. */
 import { isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
 import { KeyMap } from '../key-map.ts';
-import { proposerName } from '../server/bucket-names.ts';
-import type { Selector } from '../server/selector.ts';
+import { proposerName } from '../common/bucket-names.ts';
+import type { Selector } from '../common/selector.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
 import { tryCall } from './readiness.ts';

@@ -2,7 +2,7 @@
 import { hasCode, type Self } from '../../runtime/index.ts';
 import { nameAtom, runProcess, type Scheduler } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
-import { proposerName } from '../server/bucket-names.ts';
+import { proposerName } from '../common/bucket-names.ts';
 import { ProposerServer, type Readiness } from './proposer/proposer-server.ts';
 
 /** Resolves to null if the proposer does not answer. */

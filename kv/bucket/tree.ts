@@ -1,6 +1,6 @@
 /** The supervision tree of a bucket. */
 import type { ChildSpec, SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName, learnerName, proposerName } from '../server/bucket-names.ts';
+import { acceptorName, learnerName, proposerName } from '../common/bucket-names.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import type { BucketContext } from './context.ts';
 import { startExternalProposer } from './external.ts';

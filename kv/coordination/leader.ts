@@ -2,8 +2,8 @@
 import { abortWith, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
 import type { RegisterKey } from '../backends/registers.ts';
 import { accepted, decodeValue, encodeValue } from '../key.ts';
-import { refuseNoNode } from '../server/scheduler.ts';
-import { within } from '../server/waiting.ts';
+import { refuseNoNode } from '../common/scheduler.ts';
+import { within } from '../common/waiting.ts';
 import { coordinationError } from './error-messages.ts';
 import { acquire } from './locks/acquire.ts';
 import type { Hold, LockHold } from './locks/hold.ts';

@@ -11,8 +11,8 @@ import {
 import { KEEP, registerKey, type RegisterKey, type Versioned } from '../backends/registers.ts';
 import { aborted } from '../errors.ts';
 import { encodeValue } from '../key.ts';
-import { Turn } from '../server/key-turns.ts';
-import { refuseNoNode } from '../server/scheduler.ts';
+import { Turn } from '../common/key-turns.ts';
+import { refuseNoNode } from '../common/scheduler.ts';
 import { coordinationError } from './error-messages.ts';
 import type { Hold } from './locks/hold.ts';
 import { assertWait, type WaitForLock } from './locks/options.ts';

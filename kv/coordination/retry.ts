@@ -1,7 +1,7 @@
 /** Repeats an operation on registers while the backend is unavailable. */
 import { onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { aborted, StoreError } from '../errors.ts';
-import { pause } from '../server/waiting.ts';
+import { pause } from '../common/waiting.ts';
 import { isServiceExpected } from './service/client.ts';
 
 const TRANSIENT_CODES: readonly string[] = ['no_quorum', 'unknown', 'timeout', 'overloaded', 'stopped', 'no_bucket'];

@@ -1,7 +1,7 @@
 /** The processes on this node that follow the cluster or one bucket. Each is told only what has changed for it. */
 import type { Pid, Self } from '../../runtime/index.ts';
 import { equalTerms } from '../../runtime/internal.ts';
-import { castTerm } from '../server/cast.ts';
+import { castTerm } from '../common/cast.ts';
 import type { ClusterNews } from './calls.ts';
 import type { ClusterStatus } from './status.ts';
 import type { BucketView } from './view.ts';

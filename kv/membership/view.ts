@@ -1,7 +1,7 @@
 /** What the cluster service tells the processes of a bucket on its node. */
 import type { Config, Member } from '../paxos/messages.ts';
 import { placeOf } from '../paxos/quorum.ts';
-import { isCount, isFlag, isText, listOf, object, optional, orNull, union, type Shape } from '../server/shape.ts';
+import { isCount, isFlag, isText, listOf, object, optional, orNull, union, type Shape } from '../common/shape.ts';
 import { describeConditions } from './log-messages.ts';
 import { isConfig, isMember } from './messages.ts';
 import { memberOf } from './roster.ts';

@@ -18,12 +18,12 @@ import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2, type PlainEr
 import { StartError, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
-import { ExternalService, type ExternalOptions } from '../external/service.ts';
+import { ExternalService, type ExternalOptions } from './external/service.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
 import type { CheckedClusterOptions } from '../membership/options.ts';
-import { CLUSTER } from '../server/cast.ts';
-import { markInternal } from '../server/processes.ts';
-import { START_WATCH } from '../server/start-steps.ts';
+import { CLUSTER } from '../common/cast.ts';
+import { markInternal } from '../common/processes.ts';
+import { START_WATCH } from '../common/start-steps.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import { replicaClosed } from '../storage/replica.ts';
 import { POLL_MS, settlesInTime } from '../storage/timeout.ts';

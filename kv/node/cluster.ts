@@ -12,7 +12,7 @@ import {
 } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
-import { changeRedisServers } from '../external/redis-servers.ts';
+import { changeRedisServers } from './external/redis-servers.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
 import type { ClusterNews } from '../membership/calls.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
@@ -21,9 +21,9 @@ import { checkClusterOptions, type ClusterOptions } from '../membership/options.
 import { isDialable } from '../membership/peer-names.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
-import { asListener } from '../server/as-listener.ts';
-import { CLUSTER } from '../server/cast.ts';
-import { markInternal } from '../server/processes.ts';
+import { asListener } from '../common/as-listener.ts';
+import { CLUSTER } from '../common/cast.ts';
+import { markInternal } from '../common/processes.ts';
 import { readLeaseMs, startNames } from './coordination.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { nodeError } from './error-messages.ts';

@@ -11,9 +11,9 @@ import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/service/messages.ts';
 import { LockServer } from '../coordination/service/server.ts';
 import { NAMES_SERVER } from '../coordination/singletons/messages.ts';
 import { NamesServer } from '../coordination/singletons/names-server.ts';
-import { externalStores } from '../external/store.ts';
+import { externalStores } from './external/store.ts';
 import { asStoreError } from '../errors.ts';
-import { markInternal } from '../server/processes.ts';
+import { markInternal } from '../common/processes.ts';
 import { incarnationAt } from './incarnation.ts';
 
 export interface LockSettings {

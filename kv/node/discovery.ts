@@ -4,10 +4,10 @@ import { isIP, isIPv4, isIPv6 } from 'node:net';
 import type { Env, Self } from '../../runtime/index.ts';
 import { addressInName, hostOf, invalidArgument, nameOfAddress, stringOf } from '../../runtime/internal.ts';
 import { peerNames } from '../membership/peer-names.ts';
-import { RETRY_MS } from '../operations/run-request.ts';
-import { pause, within } from '../server/waiting.ts';
-import { castTo, CLUSTER } from '../server/cast.ts';
-import { markInternal, runApart } from '../server/processes.ts';
+import { RETRY_MS } from '../bucket/operations/run-request.ts';
+import { pause, within } from '../common/waiting.ts';
+import { castTo, CLUSTER } from '../common/cast.ts';
+import { markInternal, runApart } from '../common/processes.ts';
 import type { Log } from './log-messages.ts';
 
 /**

@@ -17,8 +17,8 @@ import {
 import { Bucket } from '../bucket/bucket.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { ClusterServer, type ClusterArgs } from '../membership/cluster-server.ts';
-import { CLUSTER, STOPPING } from '../server/cast.ts';
-import { markInternal } from '../server/processes.ts';
+import { CLUSTER, STOPPING } from '../common/cast.ts';
+import { markInternal } from '../common/processes.ts';
 import { leave, untilUnlocked } from './cluster-tree.ts';
 import { drainLocks, lockServerSpec } from './coordination.ts';
 

@@ -1,7 +1,7 @@
 /** Answers the probes of an orchestrator and the scrapes of Prometheus over HTTP. */
 import type { Server, ServerResponse } from 'node:http';
 import { listenAfterFormer, realEnv } from '../../runtime/internal.ts';
-import { createBoundedServer, listenHttp } from '../server/http.ts';
+import { createBoundedServer, listenHttp } from '../common/http.ts';
 import type { Health } from './health.ts';
 
 export interface HealthListen {

@@ -5,7 +5,7 @@ import { readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { hostOf, isLoopback, nobodyOf, realEnv, type Scheduler } from '../../runtime/internal.ts';
 import type { Incarnation } from '../coordination/leases/lease.ts';
-import { isCount, isText, object, orNull } from '../server/shape.ts';
+import { isCount, isText, object, orNull } from '../common/shape.ts';
 import { memberIdAt } from '../storage/replica.ts';
 
 interface Description {

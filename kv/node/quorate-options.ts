@@ -14,7 +14,7 @@ import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
 import { peerName } from '../membership/peer-names.ts';
-import { DEFAULT_BUCKET } from '../operations/kv-options.ts';
+import { DEFAULT_BUCKET } from '../bucket/operations/kv-options.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import type { Discovery } from './discovery.ts';

@@ -1,11 +1,11 @@
 /** Waits until a node is fully in service. A rolling restart waits for this before it stops the next node. */
 import { hasCode, type Self } from '../../runtime/index.ts';
 import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
-import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../operations/kv-options.ts';
-import { RETRY_MS } from '../operations/run-request.ts';
-import { presentScheduler } from '../server/scheduler.ts';
-import { pause } from '../server/waiting.ts';
-import { waitForBucket } from '../operations/wait-for-bucket.ts';
+import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../bucket/operations/kv-options.ts';
+import { RETRY_MS } from '../bucket/operations/run-request.ts';
+import { presentScheduler } from '../common/scheduler.ts';
+import { pause } from '../common/waiting.ts';
+import { waitForBucket } from '../bucket/operations/wait-for-bucket.ts';
 import { Cluster } from './cluster.ts';
 import { nodeStoreError } from './error-messages.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Hooks for tracing a request across processes, used by kv/otel. A `Follower` observes process operations, supplies the
+ * Hooks for tracing a request across processes, used by quorate/otel. A `Follower` observes operations, supplies the
  * trace context of a message, and wraps the server's handling of it. Without a follower, tracing costs one comparison
  * per message.
  *

@@ -9,7 +9,15 @@ import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
 import { findBlocks } from './blocks.ts';
 
 /** Where the package's exports are. */
-const ENTRIES = ['runtime', 'runtime/erlang', 'supervisors', 'kv', 'kv/otel', 'kv/roles', 'kv/testing'];
+const ENTRIES = [
+  'runtime',
+  'runtime/erlang',
+  'supervisors',
+  'kv',
+  'kv/tools/otel',
+  'kv/store/roles',
+  'kv/tools/testing',
+];
 const texts = readRepositoryTexts();
 /** What examples leave to the program that they stand in; it may be anything. */
 const OF_THE_READER = `Counter Door Ledger Reporter Room Rooms Server Store Worker acceptors assert ballot clients closeIdleConnections cluster cookie counter

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
-import { EXTERNAL_ERRORS } from '../../kv/external/error-messages.ts';
+import { EXTERNAL_ERRORS } from '../../kv/node/external/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
 import { HEALTH_REASONS, NODE_LOG } from '../../kv/node/log-messages.ts';
@@ -29,7 +29,7 @@ const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
 const SOURCES =
-  /^(?:kv\/(?!cli|coordination\/|observe\/|node\/|storage\/|membership\/|external\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+  /^(?:kv\/(?!tools\/cli|coordination\/|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
 
 /** Where those sources name a code: in a constructor call, in a `code` or `reason` field, or in a type or a list. */
 const PLACES: readonly RegExp[] = [

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
-import type { ClusterAnswer, WorkAnswer } from '../../kv/observe/answers.ts';
+import type { ClusterAnswer, WorkAnswer } from '../../kv/node/dashboard/answers.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
@@ -23,7 +23,7 @@ import {
 
 /** The README, and the pages that it leads to. */
 const pages = readRepositoryTexts().filter(({ path }) => /^(?:examples\/)?README\.md$|^docs\/.*\.md$/.test(path));
-const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/cli.js'), '--help'], {
+const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cli/main.js'), '--help'], {
   encoding: 'utf8',
 }).stdout;
 

@@ -6,7 +6,7 @@
 import { kv, PaxosKV, StoreError, type GetResult } from '../../kv/index.ts';
 import type { LocalNode } from '../../runtime/index.ts';
 import { readVersioned, VersionConflict, writeVersioned, type Versioned } from '../kit/versioned.ts';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { kindOf } from './registers.ts';
 import { now, type Action, type Ending, type HistoryWriter, type Result } from './history.ts';
 

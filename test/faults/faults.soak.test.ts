@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { checkHistory } from './check.ts';
 import { FaultCluster } from './cluster.ts';
 import { now, readHistory } from './history.ts';

@@ -2,7 +2,7 @@
  * The faults, drawn from the seed during the run. Any number of nodes may be killed, stopped, paused or partitioned at
  * once, also while they recover, and the store must lose nothing.
  */
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { FaultCluster } from './cluster.ts';
 import type { Breakage, Network } from './network.ts';
 

@@ -6,7 +6,7 @@
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import { drawPart, type Breakage, type Network, type Place, type Route } from './network.ts';
 
 const execute = promisify(execFile);

@@ -2,7 +2,7 @@
  * How the nodes of a run reach each other, and how that is broken: through proxies (proxies.ts), or in network
  * namespaces (namespaces.ts).
  */
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 
 export interface Route {
   readonly host: string;

@@ -1,5 +1,5 @@
 /** A network of TCP proxies on loopback, one for each ordered pair of nodes. */
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import { Link, type LinkMode } from './link.ts';
 import { drawPart, type Breakage, type Network, type Place, type Route } from './network.ts';
 

@@ -1,7 +1,7 @@
 /** A member that restarts far away from the others: what it takes over needs many round trips. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { FaultCluster } from './cluster.ts';
 import { ProxyNetwork } from './proxies.ts';
 

@@ -4,7 +4,7 @@
  * system makes of them does not.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { checkHistory, type Violation } from './check.ts';
 import type { Cheat } from './clients.ts';
 import { FaultCluster } from './cluster.ts';

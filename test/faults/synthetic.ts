@@ -3,7 +3,7 @@
  * overlap, each of which takes effect at a random instant between call and answer. To show that the checker passes what
  * is right and catches what is not.
  */
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { isRead, type Action, type Operation, type Result } from './history.ts';
 import type { KeyKind } from './registers.ts';
 

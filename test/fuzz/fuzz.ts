@@ -1,7 +1,7 @@
 /**
  * Runs inputs through targets. Everything follows from the seed: the same seed and number of runs give the same inputs.
  */
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import type { Corpus } from './corpus.ts';
 import type { Target } from './targets.ts';
 

@@ -12,7 +12,7 @@ import { ZERO } from '../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
 import { fieldsOf } from '../../kv/storage/fields.ts';
 import type { ClusterConfig } from '../../kv/storage/hard-state.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { encodeTerm } from '../../runtime/codec/terms.ts';

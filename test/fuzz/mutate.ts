@@ -2,7 +2,7 @@
  * Changes real input a little, in the ways that break parsers: bits, lengths, cuts, repetitions, pieces of other input,
  * and nonsense.
  */
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 
 const INTERESTING = [
   0, 1, 4, 97, 98, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 116, 118, 119, 120, 127, 128, 131, 255, 70, 77, 80,

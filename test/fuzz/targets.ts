@@ -32,7 +32,7 @@ import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { createTestScheduler } from '../kit/scheduler.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import { createFeeds, createLists, createPages } from './answers.ts';
 import { PEER, type Corpus } from './corpus.ts';
 import { mutate } from './mutate.ts';

@@ -11,7 +11,7 @@ import { atom, isDown, LocalNode, tuple, type Pid, type Self } from '../../runti
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
 import { until } from '../kit/wait.ts';
 import { mutate } from '../fuzz/mutate.ts';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { withLength32 } from '../kit/wire.ts';
 import { frameOf, portOf, RawNode } from './raw-node.ts';
 import { COOKIE, OURS, startResponder, type Responder } from './responder-kit.ts';

@@ -11,7 +11,7 @@ export const stagedPackage: string | undefined = process.env['TESTS_PACKAGE'];
 export const packageRoot: string = stagedPackage ?? repositoryRoot;
 
 /** The `quorate` command. */
-export const COMMAND: string = join(packageRoot, 'dist', 'package', 'kv', 'cli.js');
+export const COMMAND: string = join(packageRoot, 'dist', 'package', 'kv', 'tools', 'cli', 'main.js');
 
 /** A program below test/ that imports nothing else of the package than what it exports; compiled. */
 export function testProgram(path: string): string {

@@ -6,7 +6,7 @@ import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../kv/index.ts';
 import { takeAway } from '../../kv/coordination/locks/query.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/coordination/singletons/spec.ts';
-import { simulate } from '../../kv/testing/index.ts';
+import { simulate } from '../../kv/tools/testing/index.ts';
 import { Exit } from '../../runtime/index.ts';
 import { currentSelf } from '../../runtime/internal.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';

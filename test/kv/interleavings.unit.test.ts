@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, once, Paxtor, StoreError } from '../../kv/index.ts';
-import { untilKnown } from '../../kv/server/until-known.ts';
+import { untilKnown } from '../../kv/common/until-known.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
-import { simulate } from '../../kv/testing/index.ts';
+import { simulate } from '../../kv/tools/testing/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 

@@ -5,8 +5,8 @@ import { Admission } from '../../kv/bucket/admission.ts';
 import { kv, PaxosKV, withLock, withLocks } from '../../kv/index.ts';
 import { KeyMap } from '../../kv/key-map.ts';
 import { createPut } from '../../kv/paxos/operation.ts';
-import { Random } from '../../kv/testing/random.ts';
-import { simulate } from '../../kv/testing/index.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
+import { simulate } from '../../kv/tools/testing/index.ts';
 import { HASHED_CHARACTERS_MAX } from '../../runtime/term/map-keys.ts';
 
 const longKey = (i: number): string => String(i).padStart(HASHED_CHARACTERS_MAX + 1, 'x');

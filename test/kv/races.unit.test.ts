@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { once, PaxosKV, Paxtor } from '../../kv/index.ts';
-import { simulate } from '../../kv/testing/index.ts';
+import { simulate } from '../../kv/tools/testing/index.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
 
 test('once: work that ends while its node stops is not done again', () =>

@@ -3,12 +3,12 @@ import { findControl } from './controls/index.ts';
 import { UsageError } from './cli/options.ts';
 import { loadCores } from './cores.ts';
 import { CALM, drawEverything, drawOneConfiguration, isSensible } from './parameters.ts';
-import { streamOf } from '../../kv/testing/random.ts';
+import { streamOf } from '../../kv/tools/testing/random.ts';
 import { World } from './world.ts';
 import type { Control } from './controls/control.ts';
 import type { Cores, Replacement } from './cores.ts';
 import type { Parameters } from './parameters.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { Knobs, Scenario, ScenarioOptions, ScenarioReport } from './scenario.ts';
 
 const loaded = new Map<string, Promise<Cores>>();

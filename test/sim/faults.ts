@@ -2,8 +2,8 @@
  * What goes wrong in a run, and when: partitions, restarts of all kinds, steps of the membership. All of it from the
  * seed.
  */
-import { streamOf } from '../../kv/testing/random.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import { streamOf } from '../../kv/tools/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { SimulatedNode } from './node.ts';
 import type { World } from './world.ts';
 

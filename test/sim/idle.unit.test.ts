@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { drawParameters } from './cluster/parameters.ts';
 import { loadSystem, type QuorateOptions } from './cluster/system.ts';
 import { World, type Site } from './cluster/world.ts';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 
 const SETTLED_MS = 30_000;
 const SECONDS = 60;

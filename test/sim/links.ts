@@ -2,7 +2,7 @@
  * What nodes know of the connections to each other: which are up, and the directory that the other end showed. News
  * comes late, and of a partition sometimes never.
  */
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { SimulatedNode } from './node.ts';
 import type { World } from './world.ts';
 

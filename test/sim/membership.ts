@@ -11,7 +11,7 @@ import type { Config, Member, MemberId } from '../../kv/paxos/messages.ts';
 import { quorumSize } from '../../kv/paxos/quorum.ts';
 import { hasMember, isComplete, transferQuorum } from '../../kv/paxos/transfer.ts';
 import type { ClusterConfig } from '../../kv/storage/hard-state.ts';
-import { streamOf, type Random } from '../../kv/testing/random.ts';
+import { streamOf, type Random } from '../../kv/tools/testing/random.ts';
 import type { Called } from './histories.ts';
 import type { SimulatedMember } from './member.ts';
 import type { SimulatedNode } from './node.ts';

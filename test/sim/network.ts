@@ -4,10 +4,10 @@
  *
  * Each link draws from a stream of its own: what happens on one does not depend on what is sent on others.
  */
-import { streamOf } from '../../kv/testing/random.ts';
+import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
-import type { Random } from '../../kv/testing/random.ts';
-import type { Agenda } from '../../kv/testing/agenda.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
+import type { Agenda } from '../../kv/tools/testing/agenda.ts';
 
 export class Network {
   readonly #seed: number;

@@ -9,13 +9,13 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import { Pid } from '../../runtime/term/pid.ts';
 import { describeCell, describeReply } from './describe.ts';
 import { SimulatedMember } from './member.ts';
-import { streamOf } from '../../kv/testing/random.ts';
+import { streamOf } from '../../kv/tools/testing/random.ts';
 import { decodeReply, encodeRequest } from './wire-copy.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';
 import type { Operation } from '../../kv/paxos/operation.ts';
 import type { Ballot, Bind, Config, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
 import type { Proposer, ProposerEffect, ProposerLimits } from '../../kv/paxos/proposer-state.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { World } from './world.ts';
 
 const LIMITS: ProposerLimits = {

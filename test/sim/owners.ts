@@ -1,8 +1,8 @@
 /** What cells are bound to: processes that end some time, nodes, times, and other keys' incarnations. */
-import { streamOf } from '../../kv/testing/random.ts';
+import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Cell, Key, Lifetime } from '../../kv/paxos/messages.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { SimulatedNode } from './node.ts';
 import type { World } from './world.ts';
 

@@ -2,7 +2,7 @@
  * What a run is like. All of it is numbers, so that a failing run can be made smaller by lowering them (cli/shrink.ts);
  * a scenario gives some, the seed draws the others.
  */
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 
 export interface Parameters {
   /** The initial cluster size, and how many of its votes are held by a member. */

@@ -1,7 +1,7 @@
 /** A member restarts or is replaced while each disk operation takes about 50 ms, and other nodes hold locks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Random } from '../../kv/testing/random.ts';
+import { Random } from '../../kv/tools/testing/random.ts';
 import { drawParameters } from './cluster/parameters.ts';
 import { loadSystem, type QuorateOptions } from './cluster/system.ts';
 import { World, type Site } from './cluster/world.ts';

@@ -2,14 +2,14 @@
  * What the clients do: single operations of all kinds at random times, and clients that loop - read, change, write back
  * over what they read. Values are lists of the ids of the operations that made them, so an answer tells its past.
  */
-import { streamOf } from '../../kv/testing/random.ts';
+import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Change } from '../../kv/paxos/change.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';
 import type { Bind, Cell } from '../../kv/paxos/messages.ts';
 import type { Operation } from '../../kv/paxos/operation.ts';
 import type { Called } from './histories.ts';
 import type { Value } from './linearizable.ts';
-import type { Random } from '../../kv/testing/random.ts';
+import type { Random } from '../../kv/tools/testing/random.ts';
 import type { SimulatedNode } from './node.ts';
 import type { World } from './world.ts';
 

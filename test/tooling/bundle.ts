@@ -23,14 +23,14 @@ const ENTRIES = [
   'kv/index',
   'runtime/index',
   'supervisors/index',
-  'kv/otel/index',
-  'kv/testing/index',
-  'kv/roles/index',
+  'kv/tools/otel/index',
+  'kv/tools/testing/index',
+  'kv/store/roles/index',
   'runtime/erlang/index',
-  'kv/frameworks/fastify',
-  'kv/frameworks/nestjs',
-  'kv/frameworks/node-cron',
-  'kv/cli',
+  'kv/tools/frameworks/fastify',
+  'kv/tools/frameworks/nestjs',
+  'kv/tools/frameworks/node-cron',
+  'kv/tools/cli/main',
 ];
 /** No module of the package names these. */
 const FOR_BUNDLERS = ['runtime/node/bundled', 'runtime/node/bundled-entry'];
@@ -43,7 +43,7 @@ const NAMED_ITSELF = /(?:\bmodule(?: =|:)|\bspawn\w*\()\s*import\.meta\.url/;
  * Entries do something when they are loaded, and neither the command nor what is for tests is loaded with the store:
  * those stay files of their own.
  */
-const STANDS_ALONE = /-entry\.js$|^kv\/(?:cli|testing)\b|\/bundled\.js$|\/page-files\.js$/;
+const STANDS_ALONE = /-entry\.js$|^kv\/tools\/(?:cli|testing)\b|\/bundled\.js$|\/page-files\.js$/;
 /** The observer page, which is loaded when it is served: there is one copy of it, for `import` and for `require`. */
 const PAGE = './page-files.js';
 /** What tells a thread which copy of the library to load must not bring one along. */
@@ -194,7 +194,7 @@ async function write(
 /** Bundles what is built into a folder that is made anew. */
 export async function bundlePackage(target: string): Promise<void> {
   const places = new Set(ENTRIES.map((entry) => `${entry}.js`));
-  const typed = ENTRIES.filter((entry) => entry !== 'kv/cli');
+  const typed = ENTRIES.filter((entry) => entry !== 'kv/tools/cli/main');
   const fresh = `${target}.new`;
   rmSync(fresh, { recursive: true, force: true });
   await write('.js', [...ENTRIES, ...FOR_BUNDLERS], keepPlaces(places), { dir: fresh, sourcemap: true });

@@ -4,7 +4,7 @@
  */
 
 /** Files that start so many OS processes that a busy machine can make them miss a deadline. Relative to test/. */
-export const RETRIED_ON_TIMEOUT: readonly string[] = ['faults/faults.soak.test.ts', 'kv/cli/tour.int.test.ts'];
+export const RETRIED_ON_TIMEOUT: readonly string[] = ['faults/faults.soak.test.ts', 'kv/tools/cli/tour.int.test.ts'];
 
 export interface Failure {
   /** The source of the test file, relative to test/. */

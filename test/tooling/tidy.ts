@@ -35,9 +35,7 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
 const FLOORS: Readonly<Record<string, string>> = {
   runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
-  kv:
-    'paxos server storage membership bucket operations watch roles keys backends coordination external ' +
-    'observe node backup otel testing paxtor.ts index.ts cli cli.ts frameworks',
+  kv: 'paxos common storage membership bucket store backends coordination node index.ts tools',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(
@@ -50,8 +48,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'runtime/transport': ['runtime/term'],
   'runtime/process': ['runtime/term', 'runtime/codec'],
   'runtime/thread': ['runtime/term', 'runtime/codec', 'runtime/process', 'runtime/transport'],
-  'kv/server': [],
-  'kv/roles': ['kv/paxos'],
+  'kv/common': [],
 };
 const FOR_ALL =
   /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|hash|key|key-map|sets)\.ts$/;
@@ -75,7 +72,7 @@ function checkRuntimeImport(line: string, path: string): string | undefined {
 function checkCoordinationImport(line: string, path: string): string | undefined {
   const target = importedPath(line, path);
   const allowed =
-    /^(?:runtime|supervisors|kv\/(?:coordination|server))\/|^kv\/(?:backends\/registers|keys\/fence)\.ts$/;
+    /^(?:runtime|supervisors|kv\/(?:coordination|common))\/|^kv\/(?:backends\/registers|store\/fence)\.ts$/;
   if (target === undefined || allowed.test(target) || FOR_ALL.test(target)) return undefined;
   return `${target}: kv/coordination may use only the Registers interface of kv/backends/registers.ts`;
 }

@@ -53,9 +53,15 @@ test('a folder may import what is below it, and what is there for all', () => {
 test('coordination may import the Registers interface, but no backend and nothing below it', () => {
   const rulesFor = (target: string, path = 'kv/coordination/locks/a.ts'): unknown[] =>
     findProblems(path, `${header}import { a } from '../../${target}';\n`).map((problem) => problem.split(': ')[1]);
-  for (const target of ['backends/registers.ts', 'keys/fence.ts', 'server/cast.ts', 'errors.ts', '../runtime/index.ts'])
+  for (const target of [
+    'backends/registers.ts',
+    'store/fence.ts',
+    'common/cast.ts',
+    'errors.ts',
+    '../runtime/index.ts',
+  ])
     assert.deepEqual(rulesFor(target), []);
-  for (const target of ['backends/paxos.ts', 'paxos/change.ts', 'bucket/a.ts', 'membership/a.ts', 'keys/kv.ts'])
+  for (const target of ['backends/paxos.ts', 'paxos/change.ts', 'bucket/a.ts', 'membership/a.ts', 'store/kv.ts'])
     assert.deepEqual(rulesFor(target), ['backend']);
   assert.deepEqual(rulesFor('backends/paxos.ts', 'kv/node/a/b.ts'), []);
 });

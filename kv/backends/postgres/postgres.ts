@@ -3,8 +3,8 @@ import type { Env } from '../../../runtime/index.ts';
 import { plainText } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { accepted, decodeValue, encodeValue, LARGE_BYTES } from '../../key.ts';
-import { TIMEOUT_MS_DEFAULT } from '../../operations/kv-options.ts';
-import { Turn } from '../../server/key-turns.ts';
+import { TIMEOUT_MS_DEFAULT } from '../../bucket/operations/kv-options.ts';
+import { Turn } from '../../common/key-turns.ts';
 import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
 import { postgresError, postgresStoreError } from './error-messages.ts';
 import {

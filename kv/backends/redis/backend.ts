@@ -3,8 +3,8 @@ import type { Env, Self } from '../../../runtime/index.ts';
 import { renderError, sleep } from '../../../runtime/internal.ts';
 import { sized } from '../../bucket/admission.ts';
 import { StoreError } from '../../errors.ts';
-import { TIMEOUT_MS_DEFAULT } from '../../operations/kv-options.ts';
-import type { Done } from '../../operations/results.ts';
+import { TIMEOUT_MS_DEFAULT } from '../../bucket/operations/kv-options.ts';
+import type { Done } from '../../bucket/operations/results.ts';
 import {
   createChange,
   createCollect,

@@ -9,7 +9,7 @@ import { reasonOf } from '../../../runtime/internal.ts';
 import { stepAcceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { withdrawObservations } from '../../paxos/lifetimes.ts';
 import type { Ballot, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { Turns } from '../../server/turns.ts';
+import { Turns } from '../../common/turns.ts';
 import { assertStorable } from '../../storage/storable.ts';
 import type { Storage } from '../../storage/storage.ts';
 import type { StoredAcceptor, Table } from '../../storage/table.ts';

@@ -1,6 +1,6 @@
 /** What those who watch lifetimes have of the acceptor that they do it for. */
 import type { Acceptor, AcceptorEffect } from '../../paxos/acceptor.ts';
-import type { Turns } from '../../server/turns.ts';
+import type { Turns } from '../../common/turns.ts';
 
 export interface Witness {
   readonly core: Acceptor;

@@ -21,7 +21,7 @@ import {
   writeCell,
   writeText,
 } from '../../storage/fields.ts';
-import type { Selects } from '../../server/selector.ts';
+import type { Selects } from '../../common/selector.ts';
 import { assertHeld } from '../../storage/storable.ts';
 
 const LEARNED: Atom = nameAtom('$learned');

@@ -14,12 +14,12 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { isCount, isPid, union, type Shape } from '../../server/shape.ts';
-import { StoreServer } from '../../server/store-server.ts';
+import { isCount, isPid, union, type Shape } from '../../common/shape.ts';
+import { StoreServer } from '../../common/store-server.ts';
 import { isExternal } from '../external.ts';
 import { isTakenTerm, learnedTerm, sharedLearnedTerm } from './feed-terms.ts';
 import { Feed, Learned, type Fed } from './learner.ts';
-import { isSelector, type Selector } from '../../server/selector.ts';
+import { isSelector, type Selector } from '../../common/selector.ts';
 import { takePart, type BucketContext } from '../context.ts';
 
 /** Is this node's acceptor a member that votes? Another one hears of nothing. */

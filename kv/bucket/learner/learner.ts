@@ -14,7 +14,7 @@ import { valueBytes } from '../../key.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
-import { Prefixes, selectsOf, type Selector, type Selects } from '../../server/selector.ts';
+import { Prefixes, selectsOf, type Selector, type Selects } from '../../common/selector.ts';
 import { Lanes, type Drained } from './lanes.ts';
 
 /** Why a watcher may have missed something. */

@@ -12,9 +12,9 @@ import {
   type RequestOf,
 } from '../../../supervisors/index.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
-import { takeOrDrop } from '../../server/cast.ts';
-import { union, type Shape } from '../../server/shape.ts';
-import { StoreServer } from '../../server/store-server.ts';
+import { takeOrDrop } from '../../common/cast.ts';
+import { union, type Shape } from '../../common/shape.ts';
+import { StoreServer } from '../../common/store-server.ts';
 import { Attachment } from '../attach.ts';
 import { takePart, type BucketContext } from '../context.ts';
 import { dropLocal, keepLocal } from '../local.ts';

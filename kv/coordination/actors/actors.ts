@@ -16,8 +16,8 @@ import {
 } from '../../../runtime/internal.ts';
 import { nameInKey } from '../../backends/registers.ts';
 import { accepted, decodeValue, encodeValue } from '../../key.ts';
-import { presentScheduler } from '../../server/scheduler.ts';
-import { within } from '../../server/waiting.ts';
+import { presentScheduler } from '../../common/scheduler.ts';
+import { within } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { callService, isServiceExpected, noServiceError } from '../service/client.ts';
 import { construct, type Actor, type ActorClass, type ActorContext, type ActorState, type ActorStub } from './actor.ts';

@@ -5,7 +5,7 @@
 import { isDown, type Pid, type Self } from '../../../runtime/index.ts';
 import { innerOf, isOnOtherMachine, Line, onAbort, type Scheduler, type Timer } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
-import { markInternal } from '../../server/processes.ts';
+import { markInternal } from '../../common/processes.ts';
 import { coordinationError } from '../error-messages.ts';
 import { isServiceExpected } from '../service/client.ts';
 import { fromSentError } from '../service/messages.ts';

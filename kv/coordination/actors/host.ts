@@ -5,7 +5,7 @@
 import { Exit, isExit, type Pid, type Self } from '../../../runtime/index.ts';
 import { innerOf, onAbort, type Resident, type Scheduler } from '../../../runtime/internal.ts';
 import { asStoreError } from '../../errors.ts';
-import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { markInternal, sleepInProcess } from '../../common/processes.ts';
 import { acquire } from '../locks/acquire.ts';
 import type { LockHold } from '../locks/hold.ts';
 import { lockLostReason } from '../locks/process-lock.ts';

@@ -1,7 +1,7 @@
 /** The options of `actors` and of its stubs. An invalid option is an `invalid_value` that names it. */
 import { findUnknownOption, refuseOption } from '../../errors.ts';
 import { isName } from '../../key.ts';
-import { isFlag, isText, type Shape } from '../../server/shape.ts';
+import { isFlag, isText, type Shape } from '../../common/shape.ts';
 import { coordinationError } from '../error-messages.ts';
 import { Actor, methodsOf, type ActorClass } from './actor.ts';
 

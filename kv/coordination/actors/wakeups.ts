@@ -5,7 +5,7 @@
  */
 import { Fifo, onAbort, type Scheduler, type Timer } from '../../../runtime/internal.ts';
 import { nameInKey, prefixOf, registerKey, type RegisterKey } from '../../backends/registers.ts';
-import { pause } from '../../server/waiting.ts';
+import { pause } from '../../common/waiting.ts';
 import { ignoreStoreError } from '../retry.ts';
 import { registersAt } from '../service/remote-registers.ts';
 

@@ -2,7 +2,7 @@
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import type { ChangeHint, RegisterKey, Versioned } from '../../backends/registers.ts';
 import { asStoreError, type StoreError } from '../../errors.ts';
-import { pause } from '../../server/waiting.ts';
+import { pause } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
 import { clientAt } from '../service/client.ts';

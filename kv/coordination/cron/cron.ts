@@ -3,7 +3,7 @@ import { abortWith, onAbort, runningScheduler, type Scheduler } from '../../../r
 import { stateOfHolder } from '../../../supervisors/start/start.ts';
 import { KEEP, prefixOf } from '../../backends/registers.ts';
 import { aborted, findUnknownOption, refuseOption, StoreError } from '../../errors.ts';
-import { presentScheduler, refuseNoNode } from '../../server/scheduler.ts';
+import { presentScheduler, refuseNoNode } from '../../common/scheduler.ts';
 import { coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';

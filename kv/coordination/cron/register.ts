@@ -2,7 +2,7 @@
 import { isPid } from '../../../runtime/index.ts';
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import { KEEP, registerKey, type RegisterKey, type Versioned } from '../../backends/registers.ts';
-import { isCount, isFlag, isText, listOf, object, orNull, type Shape } from '../../server/shape.ts';
+import { isCount, isFlag, isText, listOf, object, orNull, type Shape } from '../../common/shape.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
 import { registersAt } from '../service/remote-registers.ts';

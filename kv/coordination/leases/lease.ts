@@ -1,7 +1,7 @@
 /** The register of a lease. A lease is live while its register exists, and its id is never used again. */
 import { isPid, type Pid } from '../../../runtime/index.ts';
 import { prefixOf, registerKey, type RegisterKey } from '../../backends/registers.ts';
-import { isCount, object } from '../../server/shape.ts';
+import { isCount, object } from '../../common/shape.ts';
 
 export type LeaseId = string;
 

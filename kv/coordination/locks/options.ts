@@ -1,7 +1,7 @@
 /** The options of locks. An invalid option is an `invalid_value` that names it, and nothing is requested. */
 import { isPid, type Self } from '../../../runtime/index.ts';
 import { findUnknownOption, refuseOption } from '../../errors.ts';
-import { isWait } from '../../server/shape.ts';
+import { isWait } from '../../common/shape.ts';
 import type { LockRequest } from '../service/messages.ts';
 import { SHARED } from '../service/queue.ts';
 

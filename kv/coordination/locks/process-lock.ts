@@ -6,7 +6,7 @@ import { isTagged, type Self } from '../../../runtime/index.ts';
 import { currentSelf, describeValue, innerOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
 import { KeyMap } from '../../key-map.ts';
-import { fenceKey, type FenceOptions, type HoldState } from '../../keys/fence.ts';
+import { fenceKey, type FenceOptions, type HoldState } from '../../store/fence.ts';
 import { coordinationError } from '../error-messages.ts';
 import { lockKey } from '../service/queue.ts';
 import { acquire, limitWait, type Acquisition } from './acquire.ts';

@@ -3,10 +3,10 @@ import { isDown, isTuple, type Pid, type Self } from '../../../runtime/index.ts'
 import { innerOf, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
 import { noQuorum, type StoreError } from '../../errors.ts';
-import { proposerName, standInName } from '../../server/bucket-names.ts';
-import { castTerm, STOPPING } from '../../server/cast.ts';
-import { markInternal, sleepInProcess } from '../../server/processes.ts';
-import { isText, object } from '../../server/shape.ts';
+import { proposerName, standInName } from '../../common/bucket-names.ts';
+import { castTerm, STOPPING } from '../../common/cast.ts';
+import { markInternal, sleepInProcess } from '../../common/processes.ts';
+import { isText, object } from '../../common/shape.ts';
 import { coordinationError } from '../error-messages.ts';
 import {
   fromSentError,

@@ -15,7 +15,7 @@ import {
 } from '../../backends/registers.ts';
 import { asStoreError, noQuorum, unknownOutcome, type StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
-import { pause } from '../../server/waiting.ts';
+import { pause } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import type { LeaseWatcher } from '../leases/lease-watcher.ts';
 import type { LeaseId } from '../leases/lease.ts';

@@ -3,7 +3,7 @@ import { isPid, type Atom, type Pid } from '../../../runtime/index.ts';
 import { nameAtom } from '../../../runtime/internal.ts';
 import type { BackendOptions, ChangeHint, RegisterKey, Versioned } from '../../backends/registers.ts';
 import { StoreError } from '../../errors.ts';
-import { isCount, isFlag, isText, isWait, object, optional, orNull, union, type Shape } from '../../server/shape.ts';
+import { isCount, isFlag, isText, isWait, object, optional, orNull, union, type Shape } from '../../common/shape.ts';
 import type { AcquireMode, LockKind, QueueEntry } from './queue.ts';
 
 /** The bucket of leases, locks, singletons and schedules. */

@@ -23,9 +23,9 @@ import {
   type Versioned,
 } from '../../backends/registers.ts';
 import { asStoreError, type StoreError } from '../../errors.ts';
-import type { Shape } from '../../server/shape.ts';
-import { StoreServer } from '../../server/store-server.ts';
-import { pause, within } from '../../server/waiting.ts';
+import type { Shape } from '../../common/shape.ts';
+import { StoreServer } from '../../common/store-server.ts';
+import { pause, within } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/lease-watcher.ts';
 import type { Incarnation, LeaseId, LeaseRecord } from '../leases/lease.ts';

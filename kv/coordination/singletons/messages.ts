@@ -4,7 +4,7 @@ import { nameAtom } from '../../../runtime/internal.ts';
 import { CallError, type ServerRef, type Shutdown } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { isFlag, isText, isWait, listOf, orNull, union, type Shape } from '../../server/shape.ts';
+import { isFlag, isText, isWait, listOf, orNull, union, type Shape } from '../../common/shape.ts';
 import { lockKey } from '../service/queue.ts';
 
 export const NAMES_SERVER: Atom = nameAtom('Paxtor.Names');

@@ -9,9 +9,9 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { STOPPING } from '../../server/cast.ts';
-import type { Shape } from '../../server/shape.ts';
-import { StoreServer } from '../../server/store-server.ts';
+import { STOPPING } from '../../common/cast.ts';
+import type { Shape } from '../../common/shape.ts';
+import { StoreServer } from '../../common/store-server.ts';
 import { isServiceExpected } from '../service/client.ts';
 import { classKey, isNamesRequest, type Offer, type OfferRequest, type StartRequest } from './messages.ts';
 import { Rebalancer } from './rebalance.ts';

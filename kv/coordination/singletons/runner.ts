@@ -30,7 +30,7 @@ import { askToRetire, exitRetired, RETIRING, skipBacklog } from '../../../superv
 import { moduleOf } from '../../../supervisors/start/start-class.ts';
 import { endChild, startChildProcess } from '../../../supervisors/supervisor/start-child.ts';
 import { asStoreError } from '../../errors.ts';
-import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { markInternal, sleepInProcess } from '../../common/processes.ts';
 import { acquire } from '../locks/acquire.ts';
 import type { Hold, LockHold } from '../locks/hold.ts';
 import { isLockLostReason, lockLostReason } from '../locks/process-lock.ts';

@@ -2,7 +2,7 @@
 import { isExit, type Self } from '../../../runtime/index.ts';
 import { innerOf, samePid } from '../../../runtime/internal.ts';
 import { endChild } from '../../../supervisors/supervisor/start-child.ts';
-import { markInternal, sleepInProcess } from '../../server/processes.ts';
+import { markInternal, sleepInProcess } from '../../common/processes.ts';
 import { isHandedOn, spawnRunner } from './runner.ts';
 import type { SingletonJob } from './spec.ts';
 

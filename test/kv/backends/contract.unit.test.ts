@@ -12,7 +12,7 @@ import {
 } from '../../../kv/backends/registers.ts';
 import { noQuorum, unknownOutcome } from '../../../kv/errors.ts';
 import { accepted, encodeValue } from '../../../kv/key.ts';
-import { Clockwork, settle } from '../../../kv/testing/clockwork.ts';
+import { Clockwork, settle } from '../../../kv/tools/testing/clockwork.ts';
 import { CONTRACT, describeContract, type Check, type Store, type WithStore } from './contract.ts';
 
 /** Each defect, and the check that must find it. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, kv, PaxosKV } from '../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../kv/tools/testing/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
 
 const JOBS = { bucket: 'jobs' } as const;

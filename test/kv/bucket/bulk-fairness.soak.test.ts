@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { LOCK_SERVER } from '../../../kv/coordination/service/messages.ts';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV } from '../../../kv/index.ts';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 
 test('a compareAndSet of the same value renews its lifetime; who finds another owner leaves it', () =>
   simulate({}, async (cluster) => {

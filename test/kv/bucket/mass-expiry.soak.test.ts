@@ -7,7 +7,7 @@ import type { BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
-import { simulate, type TestCluster, type TestNode } from '../../../kv/testing/index.ts';
+import { simulate, type TestCluster, type TestNode } from '../../../kv/tools/testing/index.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BoundKeys } from '../../../kv/bucket/acceptor/bound-keys.ts';
 import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../kv/tools/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
 
 const KEYS = Array.from({ length: 2400 }, (_, i) => i);

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, type Quorate } from '../../../kv/index.ts';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import { atom, Exit, isDown, tuple, type Pid } from '../../../runtime/index.ts';
 import { pidThread } from '../../../runtime/term/pid.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listLocks, takeAway } from '../../../kv/coordination/locks/query.ts';
 import { leader, type LeaderInfo, type Leadership } from '../../../kv/index.ts';
-import { simulate, type TestNode } from '../../../kv/testing/index.ts';
+import { simulate, type TestNode } from '../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../runtime/index.ts';
 import { sleep, TIMES } from '../kit/lock-requests.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { once, withLock, type StoreError } from '../../../kv/index.ts';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../runtime/index.ts';
 
 const codeOf = ({ code }: StoreError): string => code;

@@ -1,7 +1,7 @@
 /** A cluster of nodes in one thread, over the memory transport and with simulated disks. */
 import { startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
-import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
-import { Random } from '../../../kv/testing/random.ts';
+import { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { LocalNode } from '../../../runtime/index.ts';
 import { offerDefaultScheduler } from '../../../runtime/node/default.ts';

@@ -13,9 +13,9 @@ import {
   type QuorateOptions,
   type WithLockOptions,
 } from '../../../kv/index.ts';
-import { settle } from '../../../kv/testing/clockwork.ts';
-import type { Life } from '../../../kv/testing/life.ts';
-import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
+import { settle } from '../../../kv/tools/testing/clockwork.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
+import { SimulatedWorld, type Site } from '../../../kv/tools/testing/world.ts';
 import { Exit, type Self } from '../../../runtime/index.ts';
 import { LogRecorder } from '../../kit/log.ts';
 

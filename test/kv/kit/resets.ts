@@ -1,6 +1,6 @@
 /** Force resets of a simulated cluster. */
 import { Cluster } from '../../../kv/index.ts';
-import type { TestCluster, TestNode } from '../../../kv/testing/index.ts';
+import type { TestCluster, TestNode } from '../../../kv/tools/testing/index.ts';
 
 export function forceReset(node: TestNode, members: readonly TestNode[]): Promise<void> {
   const names = members.map(({ quorate }) => quorate.node.name);

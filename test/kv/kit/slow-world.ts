@@ -1,6 +1,6 @@
 /** Whole nodes, simulated, whose disks take their time. */
 import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
-import { SimulatedWorld } from '../../../kv/testing/world.ts';
+import { SimulatedWorld } from '../../../kv/tools/testing/world.ts';
 import { Exit } from '../../../runtime/index.ts';
 import type { System } from '../../sim/cluster/system.ts';
 

@@ -2,7 +2,7 @@
 import * as api from '@opentelemetry/api';
 import { NodeTracerProvider, SimpleSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-node';
 import { writeSync } from 'node:fs';
-import { traceCalls } from '../../../kv/otel/index.ts';
+import { traceCalls } from '../../../kv/tools/otel/index.ts';
 import { seen } from '../../kit/spans.ts';
 
 const exporter: SpanExporter = {

@@ -4,7 +4,7 @@ import { createState, step } from '../../../kv/membership/core.ts';
 import type { PeerMessage } from '../../../kv/membership/messages.ts';
 import type { Context, Input, RequestAnswer, Settings, State } from '../../../kv/membership/state.ts';
 import { createHardState, type ClusterConfig, type HardState } from '../../../kv/storage/hard-state.ts';
-import { Random } from '../../../kv/testing/random.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import { times } from '../../kit/soak.ts';
 import { configOf } from './fixtures.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Bucket, PaxosKV, waitForBucket, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Task } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { leader, Paxtor, startQuorate, withLock, type StoreError } from '../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../kv/tools/testing/index.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';
 import { Tally, type Quirk } from '../../fixtures/tally.ts';
 import { freePort } from '../../kit/ports.ts';

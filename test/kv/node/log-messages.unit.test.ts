@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { COORDINATION_LOG, type CoordinationLogFields } from '../../../kv/coordination/log-messages.ts';
-import { STORE_LOG_CODES, type StoreLogCode } from '../../../kv/server/cast.ts';
+import { STORE_LOG_CODES, type StoreLogCode } from '../../../kv/common/cast.ts';
 import {
   HEALTH_REASONS,
   NODE_LOG,

@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { pino } from 'pino';
 import { STARTUP_MS } from '../../../kv/membership/status-log.ts';
 import type { QuorateOptions } from '../../../kv/index.ts';
-import { settle } from '../../../kv/testing/clockwork.ts';
+import { settle } from '../../../kv/tools/testing/clockwork.ts';
 import { LogRecorder } from '../../kit/log.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 import { SlowWorld } from '../kit/slow-world.ts';

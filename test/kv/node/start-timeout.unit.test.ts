@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate, type Quorate } from '../../../kv/index.ts';
-import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
-import { Random } from '../../../kv/testing/random.ts';
+import { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import { LogRecorder } from '../../kit/log.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate } from '../../../kv/index.ts';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 import { tcpTransport } from '../../../runtime/transport/tcp.ts';
 import type { Transport } from '../../../runtime/transport/transport.ts';
 import { freePort } from '../../kit/ports.ts';

@@ -8,8 +8,8 @@ import type { Acceptor } from '../../../kv/paxos/acceptor.ts';
 import type { Change } from '../../../kv/paxos/change.ts';
 import type { RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
-import { Random } from '../../../kv/testing/random.ts';
-import { Agenda } from '../../../kv/testing/agenda.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
+import { Agenda } from '../../../kv/tools/testing/agenda.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const RUN_MS = 4000;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HISTORY_MAX, historyOf, makeCell, mayHaveDropped } from '../../../kv/paxos/change.ts';
 import type { Ballot, Cell } from '../../../kv/paxos/messages.ts';
-import { streamOf } from '../../../kv/testing/random.ts';
+import { streamOf } from '../../../kv/tools/testing/random.ts';
 
 /** Each cell of a key with the changes so far, by proposers that take turns, or go on for a while. */
 function* changesBy(proposers: number, seed: number): Generator<readonly [Cell, readonly Ballot[]]> {

@@ -1,7 +1,7 @@
 /** Recovery accepts a torn last write, and reports every other loss as damage. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
+import type { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
 import { until } from '../../kit/wait.ts';
 import { StoredMember } from './stored-member.ts';
 

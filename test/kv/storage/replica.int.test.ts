@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Quorate } from '../../../kv/index.ts';
-import type { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
+import type { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
 import { reasonCodes } from '../../kit/log.ts';
 import { until } from '../../kit/wait.ts';
 import { settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';

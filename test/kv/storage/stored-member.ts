@@ -10,8 +10,8 @@ import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { Storage } from '../../../kv/storage/storage.ts';
 import type { Table } from '../../../kv/storage/table.ts';
 import { POLL_MS } from '../../../kv/storage/timeout.ts';
-import { FaultyDisk } from '../../../kv/testing/faulty-disk.ts';
-import { Random } from '../../../kv/testing/random.ts';
+import { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Env, Folder } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
 

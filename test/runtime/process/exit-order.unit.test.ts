@@ -1,7 +1,7 @@
 /** As on OTP 25: who has heard the DOWN of a process that he is linked to has its EXIT already. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { simulate } from '../../../kv/testing/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit, isDown, isExit } from '../../../runtime/index.ts';
 
 for (const [where, how] of [

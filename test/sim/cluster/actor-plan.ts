@@ -1,5 +1,5 @@
 /** Which methods of which durable actors are called in a run, from where, and when. */
-import type { Random } from '../../../kv/testing/random.ts';
+import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface ActorParameters {

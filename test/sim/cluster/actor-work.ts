@@ -1,6 +1,6 @@
 /** Hosts counter actors on every node, calls and watches them as planned, and checks their histories. */
 import type { Actors, ActorCallOptions, StoreError } from '../../../kv/index.ts';
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import { defineCounter, type Counter } from './actor-counter.ts';
 import { ActorHistory, type Attempt, type Ids } from './actor-history.ts';

@@ -147,12 +147,12 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     'if (true)',
   ]),
   control('gaps-hidden', 'a watch reports a gap where it has missed a change', 'onlookers', 60, [
-    'watch/tracks',
+    'store/watch/tracks',
     '!track.isOpen && isMissing(track, cell)',
     'false',
   ]),
   control('watches-never-poll', 'a watch polls for the changes that it was not sent', 'onlookers', 60, [
-    'watch/watcher',
+    'store/watch/watcher',
     "await this.#look('calm');",
     '',
   ]),

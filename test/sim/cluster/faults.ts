@@ -1,5 +1,5 @@
 /** The faults of the machines, their disks and their network. */
-import { DATA_DIR } from '../../../kv/testing/world.ts';
+import { DATA_DIR } from '../../../kv/tools/testing/world.ts';
 import type { HardStates } from './hard-states.ts';
 import type { Operators } from './operators.ts';
 import type { PlannedFault } from './plan.ts';

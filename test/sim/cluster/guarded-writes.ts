@@ -2,7 +2,7 @@
  * Writes of holders to a key that their lock guards. Some come late, like those of a holder that was paused and does
  * not know that it has lost the lock. The tokens must order them, whatever the clocks did.
  */
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { Hold, Quorate } from './system.ts';
 import type { World } from './world.ts';

@@ -3,7 +3,7 @@ import type { Config } from '../../../kv/paxos/messages.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
 import { hasMember, isComplete, selectSources, transferQuorum } from '../../../kv/paxos/transfer.ts';
 import { withoutTables, type ClusterConfig, type HardState } from '../../../kv/storage/hard-state.ts';
-import { DATA_DIR } from '../../../kv/testing/world.ts';
+import { DATA_DIR } from '../../../kv/tools/testing/world.ts';
 import type { Site, World } from './world.ts';
 
 export class HardStates {

@@ -1,5 +1,5 @@
 /** The callers of `Paxtor.lock`, `withLock` and `withLocks`, and what they do while they hold a lock. */
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import { GuardedWrites } from './guarded-writes.ts';
 import { isHolding, type Holder, type LockChecks } from './lock-checks.ts';

@@ -2,7 +2,7 @@
  * The safety of locks and roles as their holders see it: mutual exclusion, tokens, and the promise of `remainingMs`.
  */
 import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Hold } from './system.ts';

@@ -1,5 +1,5 @@
 /** Which locks and roles are requested in a run, in what way, for how long, and when the callers give up. */
-import type { Random } from '../../../kv/testing/random.ts';
+import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface LockSpec {

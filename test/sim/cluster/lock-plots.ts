@@ -2,7 +2,7 @@
  * Runs in which the node of a holder fails while other nodes wait for its lock. The lease decides when the holder
  * stops and when the next one starts (PROTOCOL.md, 10). Random faults rarely last long enough for that.
  */
-import type { Random } from '../../../kv/testing/random.ts';
+import type { Random } from '../../../kv/tools/testing/random.ts';
 import { LOCK_KINDS, plainRequest, ROLE_KINDS, type PlannedRequest } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { PlannedFault, Plot } from './plan.ts';

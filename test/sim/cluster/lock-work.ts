@@ -2,7 +2,7 @@
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
 import { lockPrefix } from '../../../kv/coordination/service/queue.ts';
 import { decodeKey } from '../../../kv/key.ts';
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { GuardedWrites } from './guarded-writes.ts';
 import { LockCallers, promptMs, sleepOn, type Call, type CallerContext } from './lock-callers.ts';

@@ -2,7 +2,7 @@
  * Runs in which votes change hands, and one machine is permanently lost at some moment of that. The store must keep
  * serving. Random faults rarely hit those moments.
  */
-import type { Random } from '../../../kv/testing/random.ts';
+import type { Random } from '../../../kv/tools/testing/random.ts';
 import { silenceMsOf } from '../../../runtime/node/networking.ts';
 import type { FaultKind, Parameters } from './parameters.ts';
 import { drawFault, type PlannedFault, type Plot } from './plan.ts';

@@ -2,7 +2,7 @@
  * Registers that are set and deleted, by one node after the other, while every node lists and watches them. What these
  * are told is judged in `onlooker-checks.ts`.
  */
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import { assertListed, assertTold, isUpToDate, type Step, type Watch } from './onlooker-checks.ts';
 import type { Site, World } from './world.ts';

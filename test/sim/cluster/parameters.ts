@@ -1,5 +1,5 @@
 /** What a run is like: chosen by its scenario and drawn from its seed. */
-import type { Random } from '../../../kv/testing/random.ts';
+import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { PostgresParameters } from '../postgres/database.ts';
 import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';

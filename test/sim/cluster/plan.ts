@@ -2,7 +2,7 @@
  * What is going to happen in a run, drawn as a whole before it begins: so that one planned thing can be left out (a
  * knob) and all others stay as they are.
  */
-import { Random } from '../../../kv/testing/random.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Knobs } from '../scenario.ts';
 import { drawCalls, type PlannedCall } from './actor-plan.ts';
 import { drawRequest, type PlannedRequest } from './lock-plan.ts';

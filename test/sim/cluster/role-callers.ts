@@ -1,6 +1,6 @@
 /** The users of leaders, singletons, `{ global }` names, `once` and `cron`, and what only they can check. */
 import type { LeaderInfo } from '../../../kv/index.ts';
-import type { Life } from '../../../kv/testing/life.ts';
+import type { Life } from '../../../kv/tools/testing/life.ts';
 import type { Env } from '../../../runtime/env.ts';
 import type { Call as Request, CallResult, GenServer, InitResult } from '../../../supervisors/index.ts';
 import { Violation } from '../invariants.ts';

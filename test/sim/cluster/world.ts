@@ -6,15 +6,15 @@ import type { Registers } from '../../../kv/backends/registers.ts';
 import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
-import type { Life, Machine } from '../../../kv/testing/life.ts';
-import { SimulatedWorld, type Site } from '../../../kv/testing/world.ts';
+import type { Life, Machine } from '../../../kv/tools/testing/life.ts';
+import { SimulatedWorld, type Site } from '../../../kv/tools/testing/world.ts';
 import { SimulatedPostgres } from '../postgres/database.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { BucketContext, QuorateOptions, System } from './system.ts';
 import { BackendState, UnreliableRegisters } from './unreliable-registers.ts';
 
-export type { Site } from '../../../kv/testing/world.ts';
+export type { Site } from '../../../kv/tools/testing/world.ts';
 
 /** How wrong the rate of a clock is at most. */
 const CLOCK_ERROR = 0.01;

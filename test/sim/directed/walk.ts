@@ -4,7 +4,7 @@
  */
 import type { Step } from '../../../kv/membership/config.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
-import { streamOf, type Random } from '../../../kv/testing/random.ts';
+import { streamOf, type Random } from '../../../kv/tools/testing/random.ts';
 import type { ShellRule } from '../controls/control.ts';
 import type { Cores } from '../cores.ts';
 import { Violation } from '../invariants.ts';

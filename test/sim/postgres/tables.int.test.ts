@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import pg from 'pg';
 import { PgConnection, type PgModule } from '../../../kv/backends/postgres/connection.ts';
 import { RETENTION, type Exchange, type Reply, type Write } from '../../../kv/backends/postgres/exchange.ts';
-import { Random } from '../../../kv/testing/random.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../kit/postgres.ts';
 import { Tables } from './tables.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
-import type { Random } from '../../../kv/testing/random.ts';
+import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Invariants } from './invariants.ts';
 import type { Files } from './server.ts';
 import type { Instance, RedisWorld, ScriptListener } from './world.ts';

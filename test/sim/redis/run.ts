@@ -4,7 +4,7 @@
  */
 import { NEXT_CONFIG_KEY } from '../../../kv/backends/redis/config.ts';
 import { decodeEntry } from '../../../kv/backends/redis/encoding.ts';
-import { streamOf } from '../../../kv/testing/random.ts';
+import { streamOf } from '../../../kv/tools/testing/random.ts';
 import type { System } from '../cluster/system.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { Knobs, ScenarioOptions, ScenarioReport } from '../scenario.ts';

@@ -3,7 +3,7 @@
  * is durable at once. redis.int.test.ts compares it with a real server.
  */
 import { createHash } from 'node:crypto';
-import { streamOf, type Random } from '../../../kv/testing/random.ts';
+import { streamOf, type Random } from '../../../kv/tools/testing/random.ts';
 import { runScript, type Value } from './lua.ts';
 
 type Hash = Map<string, string>;

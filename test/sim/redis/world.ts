@@ -2,10 +2,10 @@
 import type { BackendHost } from '../../../kv/backends/backend.ts';
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
 import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
-import { Clockwork } from '../../../kv/testing/clockwork.ts';
-import { Journal } from '../../../kv/testing/journal.ts';
-import { Life, type Machine } from '../../../kv/testing/life.ts';
-import { Random } from '../../../kv/testing/random.ts';
+import { Clockwork } from '../../../kv/tools/testing/clockwork.ts';
+import { Journal } from '../../../kv/tools/testing/journal.ts';
+import { Life, type Machine } from '../../../kv/tools/testing/life.ts';
+import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Self, System } from '../cluster/system.ts';
 import { Violation } from '../invariants.ts';
 import { Connection, Link } from './link.ts';

@@ -1,6 +1,6 @@
 /**
  * Builds the observer page: its sources become one script and one style sheet, packed, in the output of the module that
- * stands for them (kv/observe/page-files.ts). The program needs no bundler then, and neither do its users.
+ * stands for them (kv/node/dashboard/page-files.ts). The program needs no bundler then, and neither do its users.
  */
 import { createRequire } from 'node:module';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -10,12 +10,12 @@ import { SetUpError } from './report.mjs';
 
 /** What is in the page that is not ours: its licenses go with it. */
 const LIBRARIES = ['preact', 'uplot'];
-const OUTPUT = 'dist/kv/observe/page-files.js';
+const OUTPUT = 'dist/kv/node/dashboard/page-files.js';
 
 /** After the compiler, whose output it replaces; a project without the page has none. */
 export function buildPage(root) {
   if (!existsSync(join(root, OUTPUT))) return;
-  const folder = join(root, 'kv/observe/page');
+  const folder = join(root, 'kv/node/dashboard/page');
   const { buildSync } = createRequire(join(root, 'package.json'))('esbuild');
   let built;
   try {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Versioned } from '../../../../kv/backends/registers.ts';
 import { StoreError } from '../../../../kv/errors.ts';
-import { Random } from '../../../../kv/testing/random.ts';
+import { Random } from '../../../../kv/tools/testing/random.ts';
 import {
   openInstance,
   skipWithoutRedis,

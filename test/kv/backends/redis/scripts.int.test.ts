@@ -10,7 +10,7 @@ import { floorAbove } from '../../../../kv/paxos/ballot.ts';
 import { makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../../../kv/paxos/messages.ts';
 import { adopt } from '../../../../kv/paxos/transfer.ts';
-import { Random } from '../../../../kv/testing/random.ts';
+import { Random } from '../../../../kv/tools/testing/random.ts';
 import { RedisServerProgram, skipWithoutRedis, skipWithoutValkey, VALKEY } from '../../../kit/redis-servers.ts';
 
 const EPOCHS = 8;

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { kv } from '../../../../kv/index.ts';
 import { storageAt } from '../../../../kv/storage/replica.ts';
 import type { Storage } from '../../../../kv/storage/storage.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 
 const KEYS = Array.from({ length: 50 }, (_, i) => i);
 const OPTIONS = { storage: 'disk', latencyMs: [50, 60], locks: false } as const;

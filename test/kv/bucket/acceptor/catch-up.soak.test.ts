@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test';
 import type { BucketContext } from '../../../../kv/bucket/context.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import { kv } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
 import { mountDisk, skipWithoutMounts } from '../../../kit/machine.ts';
 import { until } from '../../../kit/wait.ts';

@@ -6,7 +6,12 @@ import { localBucket } from '../../../../kv/bucket/local.ts';
 import type { Settled } from '../../../../kv/bucket/requests.ts';
 import { kv, locks, PaxosKV, Paxtor, Versions, withLock, type StoreError } from '../../../../kv/index.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';
-import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
+import {
+  simulate,
+  type TestCluster,
+  type TestClusterOptions,
+  type TestNode,
+} from '../../../../kv/tools/testing/index.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { innerOf } from '../../../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 
 test("the first put of a client that was idle is sure of its outcome, however the members' answers are spread", () =>
   simulate({ seeds: 25, nodes: 4, clusterSize: 3, latencyMs: [1, 70] }, async (cluster) => {

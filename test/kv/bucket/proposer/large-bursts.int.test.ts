@@ -7,7 +7,7 @@ import { Batches } from '../../../../kv/bucket/proposer/batches.ts';
 import { localBucket } from '../../../../kv/bucket/local.ts';
 import { createOperationOf } from '../../../../kv/bucket/requests.ts';
 import { encodeKey, encodeValue } from '../../../../kv/key.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { run } from '../../../../runtime/index.ts';

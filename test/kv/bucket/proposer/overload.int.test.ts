@@ -5,7 +5,7 @@ import { Admission, AT_ONCE, sized } from '../../../../kv/bucket/admission.ts';
 import { Backlog } from '../../../../kv/bucket/backlog.ts';
 import { PaxosKV } from '../../../../kv/index.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { run } from '../../../../runtime/index.ts';
 import { timeOf } from '../../../supervisors/linear.ts';
 

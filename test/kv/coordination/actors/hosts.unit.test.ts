@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actors, type Actors } from '../../../../kv/index.ts';
-import { simulate, type TestCluster, type TestNode } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { errorWith } from '../../../kit/errors.ts';
 import { sleep } from '../singletons/kit.ts';
 import { Counter, keysUpTo, labels, runs, simulateActors, TYPE } from './kit.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Caller } from '../../../../kv/coordination/actors/caller.ts';
 import { Actor, actors, type ActorClass, type Actors, type ActorState, type ActorStub } from '../../../../kv/index.ts';
 import { accepted, encodeValue } from '../../../../kv/key.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { innerOf } from '../../../../runtime/internal.ts';
 import { errorWith } from '../../../kit/errors.ts';
 import { sleep } from '../singletons/kit.ts';

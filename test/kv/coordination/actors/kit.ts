@@ -4,7 +4,12 @@ import { actorKey } from '../../../../kv/coordination/actors/record.ts';
 import { registersAt } from '../../../../kv/coordination/service/remote-registers.ts';
 import { Actor, actors } from '../../../../kv/index.ts';
 import type { ActorCallOptions, ActorClass, Actors, ActorsOptions, ActorStub } from '../../../../kv/index.ts';
-import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../../kv/testing/index.ts';
+import {
+  simulate,
+  type TestCluster,
+  type TestClusterOptions,
+  type TestNode,
+} from '../../../../kv/tools/testing/index.ts';
 import { innerOf } from '../../../../runtime/internal.ts';
 import { sleep } from '../singletons/kit.ts';
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { ActorCall } from '../../../../kv/coordination/actors/messages.ts';
 import { ResultLog } from '../../../../kv/coordination/actors/results.ts';
 import { encodeValue } from '../../../../kv/key.ts';
-import { streamOf } from '../../../../kv/testing/random.ts';
+import { streamOf } from '../../../../kv/tools/testing/random.ts';
 
 const START_MS = 1_700_000_000_000;
 

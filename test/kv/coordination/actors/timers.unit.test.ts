@@ -1,7 +1,7 @@
 /** The durable timers of actors, and the purge of destroyed actors, which uses the same wake-ups. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { TestCluster } from '../../../../kv/testing/index.ts';
+import type { TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { recordLog, sleep } from '../singletons/kit.ts';
 import { Counter, countRegisters, keysUpTo, labels, recordRun, runs, simulateActors } from './kit.ts';
 

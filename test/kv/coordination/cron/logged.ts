@@ -1,5 +1,5 @@
 /** Finds log lines in a simulation. */
-import type { TestCluster } from '../../../../kv/testing/index.ts';
+import type { TestCluster } from '../../../../kv/tools/testing/index.ts';
 
 export function logged({ story }: TestCluster, code: string): string[] {
   return story.filter((line) => line.includes(` ${code}: `));

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cron, withLock, type ScheduledRun } from '../../../../kv/index.ts';
 import { runWithLocks } from '../../../../kv/coordination/locks/with-lock.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { logged } from './logged.ts';
 
 const EVERY_MS = 2000;

@@ -5,8 +5,8 @@ import type { ScheduleRecord } from '../../../../kv/coordination/cron/record.ts'
 import { recordKeyOf } from '../../../../kv/coordination/cron/register.ts';
 import { registersAt } from '../../../../kv/coordination/service/remote-registers.ts';
 import { cron, type Scheduled, type ScheduledRun } from '../../../../kv/index.ts';
-import { presentScheduler } from '../../../../kv/server/scheduler.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { presentScheduler } from '../../../../kv/common/scheduler.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { revertTo } from '../../kit/resets.ts';
 import { logged } from './logged.ts';
 

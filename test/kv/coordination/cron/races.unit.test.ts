@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cron, type ScheduledRun } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit, type Self } from '../../../../runtime/index.ts';
 import { logged } from './logged.ts';
 import { currentSelf } from '../../../../runtime/internal.ts';

@@ -26,7 +26,7 @@ import {
 import { parseRecord } from '../../../../kv/coordination/cron/register.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { makePid } from '../../../../runtime/term/pid.ts';
-import { Random } from '../../../../kv/testing/random.ts';
+import { Random } from '../../../../kv/tools/testing/random.ts';
 
 const PLAN: Plan = {
   when: 1000,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, Paxtor, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
-import { simulate, type TestNode } from '../../../../kv/testing/index.ts';
+import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
 import { withInside } from '../../kit/cluster-inside.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cron, leader, Paxtor, withLock, type Hold, type StoreError } from '../../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { Exit, isDown, type Self } from '../../../../runtime/index.ts';
 import { currentSelf } from '../../../../runtime/internal.ts';
 import { Agent, GenServer, Task } from '../../../../supervisors/index.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, Paxtor, withLock, withLocks, type Hold, type Quorate } from '../../../../kv/index.ts';
 import type { StoreError } from '../../../../kv/index.ts';
-import { simulate, type TestNode } from '../../../../kv/testing/index.ts';
+import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { isDown } from '../../../../runtime/index.ts';
 import { setFollower, type Step } from '../../../../runtime/process/tracing.ts';
 import { times } from '../../../kit/soak.ts';

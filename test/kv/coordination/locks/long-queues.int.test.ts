@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, withLock, type StoreError } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { holding, never, TIMES } from '../../kit/lock-requests.ts';
 
 test('2,000 shared holders are admitted, and their crash delays the next holder by only one lease', () =>

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, Paxtor, withLock } from '../../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { times } from '../../../kit/soak.ts';
 import { holding, request, TIMES, type Request } from '../../kit/lock-requests.ts';
 

@@ -14,7 +14,7 @@ import type { LockOp } from '../../kit/lock-program.ts';
 import { hold, LOCK_PROGRAM, statesAt, type LockProgram, type ThreePrograms } from '../../kit/lock-programs.ts';
 import { createWorkLog, turnsIn } from '../../kit/work-log.ts';
 
-const COMMAND = fileURLToPath(new URL('../../../../kv/cli.js', import.meta.url));
+const COMMAND = fileURLToPath(new URL('../../../../kv/tools/cli/main.js', import.meta.url));
 const leaseMs = 4000;
 const skip = skipWithoutNamespaces();
 

@@ -1,7 +1,7 @@
 /** Mutual exclusion between real OS processes that are killed, paused, partitioned and restarted. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Random } from '../../../../kv/testing/random.ts';
+import { Random } from '../../../../kv/tools/testing/random.ts';
 import type { LinkMode } from '../../../faults/link.ts';
 import { ProxyNetwork } from '../../../faults/proxies.ts';
 import { beforeTimer, until } from '../../../kit/wait.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, locks, Paxtor, withLock } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { tuple } from '../../../../runtime/index.ts';
 import { holding, never, request, TIMES } from '../../kit/lock-requests.ts';
 

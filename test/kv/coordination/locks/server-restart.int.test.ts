@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LOCK_SERVER } from '../../../../kv/coordination/service/messages.ts';
 import { Paxtor, startQuorate, withLock, type Quorate, type QuorateOptions } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../../runtime/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, withLock, type Hold, type StoreError } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { holding, request, sleep, TIMES } from '../../kit/lock-requests.ts';
 
 const aborted = ({ signal }: Hold): Promise<StoreError> =>

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { locks, Paxtor, withLock, withLocks, type StoreError } from '../../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { holding, never, request, sleep } from '../../kit/lock-requests.ts';
 
 const CALLS: Readonly<Record<string, (signal: AbortSignal, fn: () => void) => Promise<unknown>>> = {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../../runtime/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
 

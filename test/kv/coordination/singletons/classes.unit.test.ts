@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import type { Pid } from '../../../../runtime/index.ts';
 import { errorWith } from '../../../kit/errors.ts';
 import { times } from '../../../kit/soak.ts';

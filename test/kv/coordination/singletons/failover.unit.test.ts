@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type SingletonSpec } from '../../../../kv/index.ts';
-import { simulate } from '../../../../kv/testing/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { atom, isDown, isExit, tuple, type Pid, type Self } from '../../../../runtime/index.ts';
 import {
   GenServer,

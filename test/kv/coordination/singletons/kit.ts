@@ -1,7 +1,7 @@
 /** Fixtures and helpers for the tests of singletons. */
 import { acquire } from '../../../../kv/coordination/locks/acquire.ts';
 import type { Hold } from '../../../../kv/index.ts';
-import type { TestCluster, TestNode } from '../../../../kv/testing/index.ts';
+import type { TestCluster, TestNode } from '../../../../kv/tools/testing/index.ts';
 import type { Pid, Self } from '../../../../runtime/index.ts';
 import { innerOf } from '../../../../runtime/internal.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../../supervisors/index.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type SingletonOptions } from '../../../../kv/index.ts';
-import { simulate, type TestNode } from '../../../../kv/testing/index.ts';
+import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { Where } from './kit.ts';
 
 const KEYS = Array.from({ length: 30 }, (_, i) => i);

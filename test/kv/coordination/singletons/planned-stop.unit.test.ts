@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import type { Pid } from '../../../../runtime/index.ts';
 import { Agent, GenServer, Next, Supervisor } from '../../../../supervisors/index.ts';
 import type { Call, CallResult, InitResult, ViaName } from '../../../../supervisors/index.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NAMES_SERVER } from '../../../../kv/coordination/singletons/messages.ts';
 import { Paxtor, type SingletonOptions } from '../../../../kv/index.ts';
-import { simulate, type TestCluster } from '../../../../kv/testing/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import type { Pid } from '../../../../runtime/index.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../../supervisors/index.ts';
 import { recordLog, sleep, Where } from './kit.ts';

@@ -11,7 +11,7 @@ import { fieldsOf, readAll } from '../../../../kv/storage/fields.ts';
 import type { Cursor } from '../../../../kv/storage/keys/block.ts';
 import { KeyTable } from '../../../../kv/storage/keys/key-table.ts';
 import { positionOf, SHARDS, writeEntryAt } from '../../../../kv/storage/keys/shards.ts';
-import { Random } from '../../../../kv/testing/random.ts';
+import { Random } from '../../../../kv/tools/testing/random.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { heapKept } from '../../../kit/heap.ts';

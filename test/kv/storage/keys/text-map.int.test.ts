@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cursor, type Frozen, type Written } from '../../../../kv/storage/keys/block.ts';
 import { TextMap } from '../../../../kv/storage/keys/text-map.ts';
-import { Random } from '../../../../kv/testing/random.ts';
+import { Random } from '../../../../kv/tools/testing/random.ts';
 import { memoryKept } from '../../../kit/heap.ts';
 
 const written = (text: string): Written => ({ buffer: Buffer.from(text, 'latin1'), position: text.length });

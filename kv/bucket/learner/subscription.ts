@@ -1,0 +1,150 @@
+/** A watch's subscription to a learner: the one on this node if it votes, and otherwise that of another member. */
+import { isDown, isTuple, type Pid, type Ref, type RemoteName, type Self } from '../../../runtime/index.ts';
+import { innerOf, nameAtom, refuseNextTurn, tuple2, type Scheduler } from '../../../runtime/internal.ts';
+import { CallError } from '../../../supervisors/index.ts';
+import { isBucketHere } from '../client.ts';
+import { isLearnedTerm } from './feed-terms.ts';
+import { LearnerServer, type Feeding } from './learner-server.ts';
+import { ProposerServer } from '../proposer/proposer-server.ts';
+import { readiness } from '../readiness.ts';
+import type { Selector } from '../../common/selector.ts';
+import { noBucket } from '../../errors.ts';
+import { learnerName, proposerName } from '../../common/bucket-names.ts';
+import { markInternal } from '../../common/processes.ts';
+
+const CALL_MS = 1000;
+
+export interface WatchPlan {
+  readonly bucket: string;
+  readonly selector: Selector;
+  /** How many events, and how many entries of a feed, may wait. */
+  readonly eventsMax: number;
+}
+
+interface Feeder {
+  readonly id: number;
+  /** The learner's and its node's. */
+  readonly name: string;
+  readonly to: Pid | RemoteName;
+  readonly monitor: Ref;
+  readonly isEnd: (message: unknown) => boolean;
+}
+
+/** When another node's learner has last fed any watch of the thread: its answers may wait behind much of that. */
+const fedAtMs: WeakMap<Scheduler, Map<string, number>> = new WeakMap();
+
+export class Subscription {
+  feeder: Feeder | null = null;
+  /** No member feeds it. */
+  isAlone = false;
+  readonly #at: Scheduler;
+  readonly #self: Self;
+  readonly #plan: WatchPlan;
+  readonly #fedAtMs: Map<string, number>;
+  #ids = 0;
+
+  constructor(at: Scheduler, self: Self, plan: WatchPlan) {
+    this.#at = at;
+    this.#self = self;
+    this.#plan = plan;
+    this.#fedAtMs = fedAtMs.get(at) ?? new Map<string, number>();
+    fedAtMs.set(at, this.#fedAtMs);
+    markInternal(self);
+    // The time is noted on arrival, because the watcher does not read its mailbox while it waits in `ask`.
+    innerOf(self).onRemoteMessage = (message) => {
+      const feeder = isLearnedTerm(message) ? this.withId(message[1]) : null;
+      if (feeder !== null) this.#fedAtMs.set(feeder.name, at.env.now());
+    };
+  }
+
+  /** Returns null for the id of an abandoned feeder. */
+  withId(id: number): Feeder | null {
+    return this.feeder?.id === id ? this.feeder : null;
+  }
+
+  /** Abandons the current feeder and subscribes again. Resolves to false if no learner answered. */
+  async renew(): Promise<boolean> {
+    const { bucket } = this.#plan;
+    if (this.feeder !== null) this.#self.demonitor(this.feeder.monitor, { flush: true });
+    this.feeder = null;
+    if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
+    const state = await readiness(this.#at, bucket);
+    if (state === null) return false;
+    this.isAlone = false;
+    this.feeder = await this.#findFeeder();
+    return this.feeder !== null;
+  }
+
+  /** Prefers this node's learner if its acceptor votes, and falls back to it if no other member votes. */
+  async #findFeeder(): Promise<Feeder | null> {
+    const own = this.#self.whereis(nameAtom(learnerName(this.#plan.bucket)));
+    if (own === undefined) return null;
+    if (await this.#isActive(own)) return this.#watchAt(own);
+    const member = await this.#activeMember();
+    if (member === null) this.isAlone = true;
+    return this.#watchAt(member ?? own);
+  }
+
+  async #activeMember(): Promise<RemoteName | null> {
+    const name = nameAtom(learnerName(this.#plan.bucket));
+    for (const node of await this.#members()) {
+      const there = tuple2(name, nameAtom(node));
+      if (await this.#isActive(there)) return there;
+    }
+    return null;
+  }
+
+  async #watchAt(to: Pid | RemoteName): Promise<Feeder | null> {
+    const { bucket, selector, eventsMax } = this.#plan;
+    const id = ++this.#ids;
+    const monitor = this.#self.monitor(to);
+    const { pid } = this.#self;
+    const request = { kind: 'watch', pid, id, selector, entriesMax: eventsMax } as const;
+    const answer = await orNull(LearnerServer.call(to, request, { self: this.#self, timeoutMs: CALL_MS }));
+    const name = `${learnerName(bucket)} of ${isTuple(to) ? to[1].name : to.node}`;
+    if (answer !== null) return { id, name, to, monitor, isEnd: isDown(monitor) };
+    this.#self.demonitor(monitor, { flush: true });
+    return null;
+  }
+
+  #feedingOf(to: Pid | RemoteName): Promise<Feeding | null> {
+    return orNull(LearnerServer.call(to, { kind: 'feeding' }, { self: this.#self, timeoutMs: CALL_MS }));
+  }
+
+  async #isActive(to: Pid | RemoteName): Promise<boolean> {
+    return (await this.#feedingOf(to))?.isActive === true;
+  }
+
+  /**
+   * Checks the feeder. It is `lost` if it no longer learns what is chosen and should be replaced, and `busy` if it has
+   * undelivered events that a poll would overtake.
+   */
+  async ask(): Promise<'calm' | 'busy' | 'lost'> {
+    if (this.feeder === null) return 'calm';
+    const { to, name } = this.feeder;
+    const askedAtMs = this.#at.env.now();
+    const feeding = await this.#feedingOf(to);
+    if (feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs) return 'busy';
+    // Each new subscription reports a gap, so a watch without a voting feeder keeps it until some member votes.
+    if (feeding?.isActive !== true && (!this.isAlone || (await this.#activeMember()) !== null)) return 'lost';
+    return feeding?.hasMore === true ? 'busy' : 'calm';
+  }
+
+  /** The other members that are connected, in any order. */
+  async #members(): Promise<string[]> {
+    const proposer = nameAtom(proposerName(this.#plan.bucket));
+    const view = await orNull(ProposerServer.call(proposer, { kind: 'view' }, { self: this.#self }));
+    const names = (view?.present ?? []).map(({ name }) => name).filter((name) => name !== this.#self.node);
+    const from = Math.floor(this.#at.env.random() * names.length);
+    return [...names.slice(from), ...names.slice(0, from)];
+  }
+}
+
+async function orNull<T>(call: Promise<T>): Promise<T | null> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof CallError) return null;
+    throw error;
+  }
+}

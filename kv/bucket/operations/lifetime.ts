@@ -1,0 +1,64 @@
+/** The lifetimes that a caller gave, as a cell has them. */
+import { findScheduler, presentEnv, type Scheduler } from '../../../runtime/internal.ts';
+import type { Pid } from '../../../runtime/index.ts';
+import { ANCHOR, askAnchor } from './anchor.ts';
+import type { ReadLifetimes, CommonOptions } from './kv-options.ts';
+import type { Cell, Lifetime } from '../../paxos/messages.ts';
+import { plain, type Style } from './results.ts';
+import { runRequest } from './run-request.ts';
+
+interface Given {
+  /** Null when none was given. */
+  readonly lifetime: Lifetime | null;
+  /** What is left for the operation itself. */
+  readonly timeoutMs: number;
+}
+
+/**
+ * Runs an operation at once, except for a key that is bound to another key or node. That is looked up first: rejects
+ * as a read does.
+ */
+export function withLifetime<T>(
+  read: ReadLifetimes,
+  options: CommonOptions,
+  run: (given: Given) => Promise<T>,
+): Promise<T> {
+  const { timeoutMs, pid, node, otherKey, until } = read;
+  if (otherKey === null && pid === null && node === null && until === null) return run({ lifetime: null, timeoutMs });
+  // members watch one process for a key
+  const at = node === null || pid !== null ? null : (findScheduler() ?? null);
+  const isOwn = at !== null && at.nodeName.name === node;
+  const lifetime = anchored({ pid, node, key: null, until }, isOwn ? at.whereis(ANCHOR) : undefined);
+  const asking = isOwn ? null : at;
+  if (otherKey === null && asking === null) return run({ lifetime, timeoutMs });
+  return lookUp(lifetime, read, options, asking).then(run);
+}
+
+/** The present run of the node, and incarnation of the other key; without that key the lifetime is over already. */
+async function lookUp(
+  lifetime: Lifetime,
+  read: ReadLifetimes,
+  options: CommonOptions,
+  asking: Scheduler | null,
+): Promise<Given> {
+  const { bucket, timeoutMs, node, otherKey } = read;
+  const env = presentEnv();
+  const deadline = env.now() + timeoutMs;
+  if (otherKey !== null) {
+    const cell = await runRequest(bucket, { kind: 'get', key: otherKey, timeoutMs }, options, liveCell);
+    lifetime =
+      cell === null ? { ...lifetime, until: 0 } : { ...lifetime, key: { key: otherKey, created: cell.created } };
+  }
+  const leftMs = (): number => Math.max(0, deadline - env.now());
+  if (asking !== null && node !== null) lifetime = anchored(lifetime, await askAnchor(asking, node, leftMs() / 4));
+  return { lifetime, timeoutMs: leftMs() };
+}
+
+function anchored(lifetime: Lifetime, anchor: Pid | undefined): Lifetime {
+  return anchor === undefined ? lifetime : { ...lifetime, anchor };
+}
+
+/** What a read found, null when nothing is there. */
+export const liveCell: Style<Cell | null> = plain((outcome) =>
+  outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null,
+);

@@ -1,0 +1,260 @@
+/**
+ * The one way from the functions of the store to a bucket's proposer: by a plain call where the bucket runs on this
+ * thread, else by messages. What is here beside the way: one deadline for the whole operation, aborting, trying again
+ * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
+ * with `no_bucket`.
+ */
+import type { Env } from '../../../runtime/index.ts';
+import {
+  follower,
+  onAbort,
+  refuseNextTurn,
+  runningScheduler,
+  type Follower,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
+import { isBucketHere, runElsewhere, type Cancel } from '../client.ts';
+import type { LocalProposer } from '../context.ts';
+import { localBucket } from '../local.ts';
+import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../requests.ts';
+import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../../errors.ts';
+import { decodeKey } from '../../key.ts';
+import { refuseNoNode } from '../../common/scheduler.ts';
+import { pause } from '../../common/waiting.ts';
+import { isInChange } from './apply-change.ts';
+import { inTurn } from './in-turn.ts';
+import type { CommonOptions } from './kv-options.ts';
+import { failureOf, isDone, type Style } from './results.ts';
+
+export const RETRY_MS = 50;
+/** How often a restarting proposer is looked for. */
+const RESTART_MS = 5;
+/** How long it takes a bucket that is stopped to go, at most, once its proposer has ended. */
+const STOPPING_MS = 100;
+/** How long an aborted operation waits to hear from another thread whether it took effect. */
+const ABORT_MS = 100;
+
+/**
+ * Runs an operation. On the bucket's own thread, and with nothing special asked for, that is one call and one promise.
+ */
+export function runRequest<T>(
+  bucket: string,
+  request: OperationRequest,
+  options: CommonOptions,
+  style: Style<T>,
+): Promise<T> {
+  if (follower === null) return runUnseen(bucket, request, options, style);
+  return runFollowed(follower, bucket, request, options, style);
+}
+
+function runFollowed<T>(
+  by: Follower,
+  bucket: string,
+  request: OperationRequest,
+  options: CommonOptions,
+  style: Style<T>,
+): Promise<T> {
+  const step = { kind: 'store', of: bucket, what: request.kind, key: () => decodeKey(request.key) } as const;
+  return by.follow(step, () => runUnseen(bucket, request, options, style));
+}
+
+/** An operation of several requests, as one for who follows. */
+export function asOperation<T>(bucket: string, what: string, key: unknown, fn: () => Promise<T>): Promise<T> {
+  return follower === null ? fn() : follower.follow({ kind: 'store', of: bucket, what, key: () => key }, fn);
+}
+
+function runUnseen<T>(bucket: string, request: OperationRequest, options: CommonOptions, style: Style<T>): Promise<T> {
+  const at = runningScheduler();
+  if (at === null) return inStyle(refuseNoNode(), style, options);
+  if (options.noQuorum === 'retry' || options.signal !== undefined)
+    return inStyle(runPatiently(at, bucket, request, options, style), style, options);
+  return new Promise((resolve, reject) => {
+    const { env } = at;
+    const nowMs = env.now();
+    const settle = (settled: Settled): void => {
+      if (settled.kind === 'ended') {
+        const timeoutMs = nowMs + request.timeoutMs - env.now();
+        const again = runPatiently(at, bucket, { ...request, timeoutMs }, options, style, settled.wasHere);
+        resolve(inStyle(again, style, options));
+        return;
+      }
+      if (settled.kind === 'lost') return resolve(inStyle(explainLoss(at, bucket), style, options));
+      try {
+        resolve(finish(settled, bucket, options, style));
+      } catch (error) {
+        reject(error as Error);
+      }
+    };
+    const engine = engineHere(at, bucket);
+    if (engine !== null) engine.run(createOperationOf(request, env, nowMs, (settled) => inTurn(at, settled, settle)));
+    else runElsewhere(at, bucket, request, false, settle);
+  });
+}
+
+/**
+ * Runs what only the bucket's own thread can run; null where the proposer is not on this thread now: then nothing was
+ * done.
+ */
+export async function runHere<T>(
+  at: Scheduler,
+  bucket: string,
+  request: LocalRequest,
+  options: CommonOptions,
+  style: Style<T>,
+): Promise<T | null> {
+  const { env } = at;
+  const deadline = env.now() + request.timeoutMs;
+  for (let wasHere = false; ; wasHere = true) {
+    if (options.signal?.aborted === true) throw aborted('not-applied');
+    if (wasHere && !isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
+    const engine = engineHere(at, bucket);
+    // also after its restart, which may be on another thread
+    if (engine === null) return null;
+    const settled = await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal);
+    if (settled.kind === 'ended') {
+      await pauseBefore(deadline, RESTART_MS, env, options.signal, () => restarting(bucket));
+      continue;
+    }
+    if (settled.kind === 'lost') return explainLoss(at, bucket);
+    if (settled.kind !== 'no_quorum' || options.noQuorum !== 'retry') return finish(settled, bucket, options, style);
+    await pauseBefore(deadline, RETRY_MS, env, options.signal, () => noQuorumInTime(bucket));
+  }
+}
+
+function finish<T>(outcome: Finished, bucket: string, options: CommonOptions, { answer, refuse }: Style<T>): T {
+  return isDone(outcome) ? answer(outcome) : refuse(failureOf(outcome, bucket), options.noQuorum === 'fail');
+}
+
+/** What the proposer has answered. */
+type Finished = Exclude<Settled, { readonly kind: 'ended' | 'lost' }>;
+
+/**
+ * The proposer ended under an operation: with its bucket, which takes a moment to go, or alone, and then it comes back.
+ */
+async function explainLoss(at: Scheduler, bucket: string): Promise<never> {
+  const deadline = at.env.now() + STOPPING_MS;
+  while (isBucketHere(at, bucket) && at.env.now() < deadline) await pause(at.env, RESTART_MS);
+  throw isBucketHere(at, bucket) ? unknownOutcome(bucket) : stopped(bucket, 'unknown');
+}
+
+/** What went wrong on the way, as the caller's style has it. */
+export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options: CommonOptions): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (error instanceof StoreError) return refuse(error, options.noQuorum === 'fail');
+    throw error;
+  }
+}
+
+/** Rejects for a question that too few members have answered. */
+export function refuseUnanswered(at: Scheduler, bucket: string): Promise<never> {
+  return refuseNextTurn(at.env, isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
+}
+
+function engineHere(at: Scheduler, bucket: string): LocalProposer | null {
+  return localBucket(at, bucket)?.proposer ?? null;
+}
+
+/**
+ * Runs an operation with all that callers may ask for: again and again while there is no quorum, or no proposer for a
+ * moment.
+ */
+async function runPatiently<T>(
+  at: Scheduler,
+  bucket: string,
+  request: OperationRequest,
+  options: CommonOptions,
+  style: Style<T>,
+  hadBegun = false,
+): Promise<T> {
+  const { signal } = options;
+  const { env } = at;
+  const deadline = env.now() + request.timeoutMs;
+  let wasHere = hadBegun;
+  for (;;) {
+    if (signal?.aborted === true) throw aborted('not-applied');
+    const settled = await runOnce(at, bucket, { ...request, timeoutMs: deadline - env.now() }, signal);
+    if (settled.kind === 'ended') {
+      wasHere ||= settled.wasHere;
+      if (!isBucketHere(at, bucket)) {
+        if (wasHere) throw stopped(bucket, 'not-applied');
+        return refuseNextTurn(env, noBucket(bucket));
+      }
+      await pauseBefore(deadline, RESTART_MS, env, signal, () => restarting(bucket));
+    } else if (settled.kind === 'lost') return explainLoss(at, bucket);
+    else if (settled.kind === 'no_quorum' && options.noQuorum === 'retry') {
+      wasHere = true;
+      await pauseBefore(deadline, RETRY_MS, env, signal, () => noQuorumInTime(bucket));
+    } else return finish(settled, bucket, options, style);
+  }
+}
+
+async function pauseBefore(
+  deadline: number,
+  ms: number,
+  env: Env,
+  signal: AbortSignal | undefined,
+  tooLate: () => StoreError,
+): Promise<void> {
+  if (env.now() + ms > deadline) return refuseNextTurn(env, tooLate());
+  await pause(env, ms, signal);
+}
+
+function runOnce(
+  at: Scheduler,
+  bucket: string,
+  request: OperationRequest,
+  signal: AbortSignal | undefined,
+): Promise<Settled> {
+  const engine = engineHere(at, bucket);
+  if (engine !== null) return runOn(engine, at, request, signal);
+  return new Promise((resolve, reject) => {
+    let cancel: Cancel | null = null;
+    const unlisten = onAbort(signal, () => {
+      cancel?.();
+      at.env.setTimer(ABORT_MS, () => reject(aborted(request.kind === 'get' ? 'not-applied' : 'unknown')), true);
+    });
+    const settle = (settled: Settled): void => {
+      unlisten();
+      if (signal?.aborted !== true) return resolve(settled);
+      if (settled.kind === 'no_quorum' || settled.kind === 'ended') reject(aborted('not-applied'));
+      else if (settled.kind === 'unknown' || settled.kind === 'lost') reject(aborted('unknown'));
+      else resolve(settled);
+    };
+    cancel = runElsewhere(at, bucket, request, signal !== undefined, settle);
+  });
+}
+
+function runOn(
+  engine: LocalProposer,
+  at: Scheduler,
+  request: LocalRequest,
+  signal: AbortSignal | undefined,
+): Promise<Settled> {
+  return new Promise((resolve, reject) => {
+    let isSettled = false;
+    const operation = createOperationOf(request, at.env, at.env.now(), (settled) => {
+      isSettled = true;
+      unlisten();
+      inTurn(at, settled, resolve);
+    });
+    const cancel = (): void => {
+      if (isSettled) return;
+      reject(aborted(operation.isExposed ? 'unknown' : 'not-applied'));
+      engine.cancel(operation);
+    };
+    // a change function that aborts does so in the middle of a step of the proposer
+    const unlisten = onAbort(signal, () => (isInChange() ? at.env.defer(cancel) : cancel()));
+    engine.run(operation);
+  });
+}
+
+function restarting(bucket: string): StoreError {
+  const message = `bucket ${bucket}: its proposer on this node ended or stands still, and was not back in time; nothing was done`;
+  return new StoreError('timeout', 'not-applied', message);
+}
+
+function noQuorumInTime(bucket: string): StoreError {
+  return new StoreError('timeout', 'not-applied', `bucket ${bucket}: no quorum in time; nothing was done`);
+}

@@ -1,0 +1,73 @@
+/** Waiting until a bucket of this node works. */
+import type { Atom } from '../../../runtime/index.ts';
+import { hasStopped, runningScheduler } from '../../../runtime/internal.ts';
+import { isBucketHere } from '../client.ts';
+import { readiness } from '../readiness.ts';
+import type { OperationRequest } from '../requests.ts';
+import { aborted, stopped, StoreError } from '../../errors.ts';
+import { CLUSTER } from '../../common/cast.ts';
+import { PROBE_KEY } from '../../storage/storable.ts';
+import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
+import type { Style } from './results.ts';
+import { asOperation, RETRY_MS, runRequest } from './run-request.ts';
+import { refuseNoNode } from '../../common/scheduler.ts';
+import { pause, within } from '../../common/waiting.ts';
+
+/** Each further probe gets twice as long: over a slow link none would be answered. */
+const PROBE_MS = 500;
+const PROBE_MS_MAX = 4000;
+/** So long the thread of the bucket has to say what it waits for, however short the time is. */
+const ANSWER_MS = 1000;
+const FIRST_PAUSE_MS = 2;
+const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
+
+/**
+ * Resolves when a quorum of the bucket's members has answered and this node votes, if it has a vote or one is free.
+ * Without `timeoutMs` it waits indefinitely. With 0 it checks once, and gives the members half a second to answer.
+ * Rejects with `timeout` (which says what the bucket waits for), `aborted`, `stopped`, `no_node` or `invalid_value`.
+ *
+ * If no cluster service has started on this node yet, it resolves as soon as the bucket's processes run. So a
+ * supervisor can start a bucket, wait for it, and then start `Cluster`.
+ *
+ * A rolling restart waits for `quorate.ready()` instead: another node may still be in a state transfer.
+ *
+ * ```ts
+ * await waitForBucket('Sessions', { timeoutMs: 10_000 });
+ * ```
+ */
+export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, options: WaitOptions = {}): Promise<void> {
+  const read = readWaitOptions(bucket, options);
+  if (!read.ok) throw new StoreError('invalid_value', 'not-applied', `waitForBucket: ${read.path}: ${read.message}`);
+  const { bucket: name, timeoutMs } = read.value;
+  const { signal } = options;
+  const at = runningScheduler() ?? (await refuseNoNode());
+  const { env } = at;
+  const deadline = env.now() + timeoutMs;
+  let patienceMs = PROBE_MS;
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
+    if (signal?.aborted === true) throw aborted('not-applied');
+    const state = await within(readiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
+    const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(patienceMs, deadline - env.now());
+    if (state?.hasCluster === false && at.whereis(CLUSTER) === undefined) return;
+    if (state?.isReady === true) {
+      if (await isAnswered(name, probeMs, signal)) return;
+      patienceMs = Math.min(PROBE_MS_MAX, 2 * patienceMs);
+    }
+    if (env.now() >= deadline) {
+      const silent = isBucketHere(at, name)
+        ? 'it is being restarted here, or its thread stands still'
+        : `this node does not run bucket ${name}`;
+      const why = state === null ? silent : (state.waits ?? 'no quorum of its members answers');
+      throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
+    }
+    await pause(env, pauseMs, signal);
+    if (hasStopped(at)) throw stopped(name, 'not-applied');
+  }
+}
+
+function isAnswered(bucket: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+  const options = signal === undefined ? {} : { signal };
+  const probe: OperationRequest = { kind: 'get', key: PROBE_KEY, timeoutMs };
+  // The probe key is not a term, so the trace span gets no key.
+  return asOperation(bucket, 'probe', null, () => runRequest(bucket, probe, options, IS_ANSWERED).catch(() => false));
+}

@@ -1,0 +1,92 @@
+/** What the page can do where it is allowed to: the same as the commands, one thing at a time. */
+import { Exit, hasCode, tuple, type Self } from '../../../runtime/index.ts';
+import { innerOf, nameAtom } from '../../../runtime/internal.ts';
+import { cron } from '../../coordination/cron/cron.ts';
+import { takeAway } from '../../coordination/locks/query.ts';
+import { currentHolder } from '../../coordination/service/client.ts';
+import type { LiveEntry } from '../../coordination/service/messages.ts';
+import { lockKey, type LockKind } from '../../coordination/service/queue.ts';
+import { askOrNull, MOVE } from '../../coordination/singletons/messages.ts';
+import { presentScheduler } from '../../common/scheduler.ts';
+import { isText, union, type Shape } from '../../common/shape.ts';
+import { pause } from '../../common/waiting.ts';
+import type { Action, ActionAnswer, ProcessAnswer } from './answers.ts';
+import { pidOf } from './census.ts';
+import { isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
+
+const MOVE_MS = 20_000;
+/** What cannot run says so at once. */
+const BEGIN_MS = 300;
+
+export const isAction: Shape = union({
+  stop: { node: isText, id: isText },
+  release: { id: isText },
+  move: { id: isText },
+  run: { name: isText },
+});
+
+const done = (text: string): ActionAnswer => ({ ok: true, text });
+const refused = (text: string): ActionAnswer => ({ ok: false, text });
+
+/** In a process of the node. `nodes`: of the cluster. */
+export async function act(self: Self, action: Action, nodes: readonly string[]): Promise<ActionAnswer> {
+  switch (action.kind) {
+    case 'stop':
+      return stop(self, action.node, action.id, nodes);
+    case 'release':
+      return release(action.id);
+    case 'move':
+      return move(self, action.id);
+    case 'run':
+      return run(self, action.name);
+  }
+}
+
+/** The dashboard does not stop processes that the node needs. */
+export function stopRefusal(found: ProcessAnswer | null): ActionAnswer | null {
+  if (found === null) return refused('it has ended, or does not answer');
+  return found.isInternal ? refused(`${found.pid} is a part of its node, and ends with that`) : null;
+}
+
+/** As a supervisor ends a child: who traps exits may finish. */
+function stop(self: Self, node: string, id: string, nodes: readonly string[]): ActionAnswer {
+  const pid = nodes.includes(node) ? pidOf(nameAtom(node), id) : undefined;
+  if (pid === undefined) return refused(`there is no process ${id} on ${node}`);
+  self.exit(pid, Exit.shutdown);
+  return done(`${pid.toString()} was told to stop`);
+}
+
+async function release(id: string): Promise<ActionAnswer> {
+  if (isTooLong(id)) return refused(TOO_LONG_TEXT);
+  const holder = await holderOf('lock', id);
+  if (holder === null) return refused('it is no longer held');
+  const { pid, leaseMs } = holder;
+  await new Promise<void>((resolve, reject) => void takeAway('lock', keyOfId(id), leaseMs, resolve).catch(reject));
+  return done(
+    `it is taken away from ${pid.node}, which has ${leaseMs / 1000} s to stop: keep this page's node running`,
+  );
+}
+
+async function move(self: Self, id: string): Promise<ActionAnswer> {
+  if (isTooLong(id)) return refused(TOO_LONG_TEXT);
+  const runner = (await holderOf('singleton', id))?.pid;
+  if (runner === undefined) return refused('it is no longer running');
+  await askOrNull(self, runner, tuple(MOVE, null), MOVE_MS);
+  const [from, to] = [runner.node, (await holderOf('singleton', id))?.pid.node];
+  if (to === from) return refused(`no other node than ${from} can run it`);
+  return done(to === undefined ? `it left ${from}, and starts at its next use` : `it moved from ${from} to ${to}`);
+}
+
+function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
+  return currentHolder(presentScheduler(), lockKey('dashboard', kind, keyOfId(id)));
+}
+
+/** Does not wait for the end of the run: the page shows what becomes of it. */
+async function run(self: Self, name: string): Promise<ActionAnswer> {
+  const asked = cron.run(name).then(
+    () => done(`${name} has run`),
+    (error: unknown) => refused(hasCode(error, 'invalid_value') ? `there is no schedule ${name}` : String(error)),
+  );
+  const begun = pause(innerOf(self).scheduler.env, BEGIN_MS).then(() => done(`${name} is to run now`));
+  return Promise.race([asked, begun]);
+}

@@ -1,0 +1,178 @@
+/**
+ * The processes of a node as its threads see them. Each thread picks what is wanted of its own, so that a node with a
+ * hundred thousand processes sends a page full and no more.
+ */
+import {
+  describeValue,
+  innerOf,
+  makePid,
+  nameAtom,
+  pidCount,
+  pidThread,
+  sameRef,
+  tuple3,
+  type Resident,
+} from '../../../runtime/internal.ts';
+import { isTagged, type Atom, type Pid, type Ref, type Self } from '../../../runtime/index.ts';
+import type { ObservedProcess, ProcessAnswer } from './answers.ts';
+import { sizeOf } from './size-of.ts';
+
+export type Order = 'mailbox' | 'memory';
+
+export type Census =
+  /** The first so many by what they hold, of those in whose name or function the text is. */
+  | { readonly kind: 'top'; readonly by: Order; readonly find: string; readonly most: number }
+  | { readonly kind: 'supervisors'; readonly most: number }
+  /** These, by their running number, as far as they live. */
+  | { readonly kind: 'some'; readonly counts: readonly number[] }
+  | { readonly kind: 'one'; readonly count: number };
+
+export interface Counted<T = ObservedProcess> {
+  /** How many there are of what was looked for. */
+  readonly total: number;
+  readonly rows: readonly T[];
+}
+
+const MODULE: string = new URL('./census.js', import.meta.url).href;
+const COUNTED: Atom = nameAtom('$counted');
+const ANSWER_MS = 1000;
+const TEXT_MAX = 4000;
+const LIST_MAX = 20;
+
+/** How a process is asked for again: its thread, its number there, and the life of its node. */
+export function idOf(pid: Pid): string {
+  return `${pidThread(pid)}.${pidCount(pid)}.${pid.creation}`;
+}
+
+/** Undefined: no such id. */
+export function pidOf(node: Atom, id: string): Pid | undefined {
+  const [, thread, count, creation] = /^(\d{1,4})\.(\d{1,16})\.(\d{1,10})$/.exec(id) ?? [];
+  return creation === undefined ? undefined : makePid(node, Number(creation), Number(thread), Number(count));
+}
+
+/** Asks these threads of the own node. One that is busy for longer than a second is left out. */
+export async function takeCensus<T = ObservedProcess>(
+  self: Self,
+  threads: readonly number[],
+  census: Census,
+): Promise<Counted<T>> {
+  const found: Counted<T>[] = [];
+  const own = pidThread(self.pid);
+  if (threads.includes(own)) found.push(count(innerOf(self).scheduler.processes(), census) as Counted<T>);
+  const others = threads.filter((thread) => thread !== own);
+  const ref = self.makeRef();
+  for (const thread of others)
+    self.spawn(MODULE, 'countHere', [self.pid, ref, census], { thread }).catch(() => undefined);
+  const { env } = innerOf(self).scheduler;
+  const deadline = env.now() + ANSWER_MS;
+  const isAnswer = (message: unknown): message is readonly unknown[] =>
+    isTagged(message, COUNTED, 3) && sameRef(message[1] as Ref, ref);
+  for (let left = others.length; left > 0; left--) {
+    const timeoutMs = Math.max(0, deadline - env.now());
+    const answer = await self.receive(isAnswer, { timeoutMs, otherwise: null });
+    if (answer === null) break;
+    found.push(answer[2] as Counted<T>);
+  }
+  return { total: found.reduce((sum, { total }) => sum + total, 0), rows: found.flatMap(({ rows }) => rows) };
+}
+
+/** Body of a process on the thread that is asked. */
+export function countHere(self: Self, asker: Pid, ref: Ref, census: Census): void {
+  self.send(asker, tuple3(COUNTED, ref, count(innerOf(self).scheduler.processes(), census)));
+}
+
+function count(processes: Iterable<Resident>, census: Census): Counted {
+  const all = [...processes].filter(wantedBy(census));
+  if (census.kind === 'one') return { total: all.length, rows: all.map(detailOf) };
+  if (census.kind !== 'top') {
+    const most = census.kind === 'some' ? census.counts.length : census.most;
+    return { total: all.length, rows: all.slice(0, most).map((one) => rowOf(one, 0)) };
+  }
+  const rows = census.find === '' ? withoutAlike(all) : all.map((one) => rowOf(one, bytesOf(one)));
+  const weight = (row: ObservedProcess): number => (census.by === 'mailbox' ? row.mailbox : row.bytes);
+  rows.sort((a, b) => weight(b) - weight(a));
+  return { total: all.length, rows: rows.slice(0, census.most) };
+}
+
+/** Thousands of rooms that sleep are one line. */
+function withoutAlike(all: readonly Resident[]): ObservedProcess[] {
+  const rows: ObservedProcess[] = [];
+  const places = new Map<string, number>();
+  for (const one of all) {
+    const row = rowOf(one, bytesOf(one));
+    const isAlike = row.mailbox === 0 && innerOf(one).registeredName === undefined;
+    const place = isAlike ? places.get(row.runs) : undefined;
+    const known = place === undefined ? undefined : rows[place];
+    if (place !== undefined && known !== undefined)
+      rows[place] = { ...known, name: null, bytes: known.bytes + row.bytes, alike: known.alike + 1 };
+    else {
+      if (isAlike) places.set(row.runs, rows.length);
+      rows.push(row);
+    }
+  }
+  return rows;
+}
+
+function wantedBy(census: Census): (process: Resident) => boolean {
+  switch (census.kind) {
+    case 'top': {
+      const find = census.find.toLowerCase();
+      return (one) => find === '' || `${nameOf(one) ?? ''} ${runsOf(one)} ${one.pid}`.toLowerCase().includes(find);
+    }
+    case 'supervisors':
+      return ({ server }) => server?.kind === 'supervisor';
+    case 'some': {
+      const counts = new Set(census.counts);
+      return (one) => counts.has(one.count);
+    }
+    case 'one':
+      return (one) => one.count === census.count;
+  }
+}
+
+const nameOf = (process: Resident): string | null =>
+  innerOf(process).registeredName?.name ?? process.server?.label ?? null;
+const runsOf = ({ server, start }: Resident): string => server?.name ?? (start.name === '' ? 'anonymous' : start.name);
+
+function bytesOf(process: Resident): number {
+  let bytes = process.server?.state == null ? 0 : sizeOf(process.server.state);
+  // all messages of a mailbox are much alike
+  let looked = 0;
+  let mailBytes = 0;
+  for (let mail = process.mailFirst; mail !== null && looked < 8; mail = mail.next, looked++)
+    mailBytes += sizeOf(mail.message);
+  if (looked > 0) bytes += Math.round((mailBytes / looked) * process.mailCount);
+  return bytes;
+}
+
+function rowOf(process: Resident, bytes: number): ObservedProcess {
+  const { pid, server, mailCount, waiting } = process;
+  return {
+    node: pid.node,
+    id: idOf(pid),
+    pid: pid.toString(),
+    name: nameOf(process),
+    runs: runsOf(process),
+    kind: server?.kind ?? 'process',
+    thread: pidThread(pid),
+    mailbox: mailCount,
+    isWaiting: waiting,
+    bytes,
+    alike: 1,
+  };
+}
+
+function detailOf(process: Resident): ProcessAnswer {
+  const { messages, links, monitors, monitoredBy, trapExit } = process.info();
+  const some = (list: readonly unknown[]): string[] => list.slice(0, LIST_MAX).map((one) => describeValue(one, 200));
+  return {
+    ...rowOf(process, bytesOf(process)),
+    state: process.server === null ? null : describeValue(process.server.state, TEXT_MAX),
+    messages: some(messages),
+    links: some(links),
+    monitors: some(monitors),
+    monitoredBy: some(monitoredBy),
+    trapsExits: trapExit,
+    isInternal: process.isInternal,
+  };
+}

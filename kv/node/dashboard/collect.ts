@@ -1,0 +1,114 @@
+/**
+ * The whole cluster as one node can see it: asks the reporter of each node that somebody knows of. One that does not
+ * answer in time is shown with what it said last.
+ */
+import { nameAtom, runProcess, tuple2, type Scheduler } from '../../../runtime/internal.ts';
+import { CallError } from '../../../supervisors/index.ts';
+import { callServer } from '../../../supervisors/server/call.ts';
+import type { NodeFigures, ObservedNode, StoreStatus } from './answers.ts';
+import { OBSERVER, type Question } from './reporter.ts';
+
+/** More nodes than that are not asked. */
+const NODES_MAX = 300;
+const ANSWER_MS = 1500;
+/** What a node has to ask its threads and supervisors for. */
+const SEARCH_MS = 4000;
+
+export type Silence = NonNullable<ObservedNode['silent']>;
+
+export type Heard<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly silent: Silence };
+
+interface Known {
+  figures: NodeFigures;
+  heardAtMs: number;
+}
+
+export class Collector {
+  readonly #at: Scheduler;
+  /** Asked first, and seen from unless somebody wants otherwise. */
+  readonly first: () => string;
+  readonly #last: Map<string, Known> = new Map();
+  #names: readonly string[];
+
+  constructor(at: Scheduler, first: () => string) {
+    this.#at = at;
+    this.first = first;
+    this.#names = [first()];
+  }
+
+  /** Those that were found when the cluster was looked at last. */
+  get names(): readonly string[] {
+    return this.#names;
+  }
+
+  /** Asks one node; never rejects. */
+  async ask<T>(node: string, question: Question): Promise<Heard<T>> {
+    const server = tuple2(OBSERVER, nameAtom(node));
+    const timeoutMs = question.kind === 'figures' ? ANSWER_MS : SEARCH_MS;
+    try {
+      const value = (await runProcess(this.#at, (self) => callServer(self, server, question, timeoutMs))) as T | null;
+      return value === null ? { ok: false, silent: 'late' } : { ok: true, value };
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error;
+      return { ok: false, silent: SILENCES[error.code] ?? 'late' };
+    }
+  }
+
+  /** Asks all nodes of the cluster. */
+  async askAll<T>(question: Question): Promise<readonly (readonly [node: string, heard: Heard<T>])[]> {
+    if (this.#last.size === 0) await this.look();
+    return Promise.all(this.#names.map(async (node) => [node, await this.ask<T>(node, question)] as const));
+  }
+
+  /** Finds the nodes of the cluster, and how each is. */
+  async look(): Promise<readonly ObservedNode[]> {
+    const heard = new Map<string, Silence | null>();
+    for (let next = this.#names; next.length > 0; next = this.#newOnes(heard)) {
+      await Promise.all(next.map(async (node) => heard.set(node, await this.#hear(node))));
+    }
+    const mentioned = this.#mentioned(heard);
+    this.#names = [...heard.keys()].filter((node) => heard.get(node) === null || mentioned.has(node)).sort(byName);
+    for (const node of this.#last.keys()) if (!this.#names.includes(node)) this.#last.delete(node);
+    return this.#names.map((node) => this.#observed(node, heard.get(node) ?? null));
+  }
+
+  /** What that node said last of the cluster. */
+  statusOf(node: string): StoreStatus | null {
+    return this.#last.get(node)?.figures.status ?? null;
+  }
+
+  async #hear(node: string): Promise<Silence | null> {
+    const answer = await this.ask<NodeFigures>(node, { kind: 'figures' });
+    if (!answer.ok) return answer.silent;
+    this.#last.set(node, { figures: answer.value, heardAtMs: this.#at.env.systemTime() });
+    return null;
+  }
+
+  #observed(node: string, silent: Silence | null): ObservedNode {
+    const known = this.#last.get(node);
+    if (known === undefined) return { node, figures: null, silent, heardAtMs: null };
+    const { status: _status, ...figures } = known.figures;
+    return { node, figures, silent, heardAtMs: known.heardAtMs };
+  }
+
+  #newOnes(heard: ReadonlyMap<string, unknown>): readonly string[] {
+    const room = NODES_MAX - heard.size;
+    return [...this.#mentioned(heard)].filter((node) => !heard.has(node)).slice(0, room);
+  }
+
+  /** By those that answered just now; where nobody did, by whom was heard last. */
+  #mentioned(heard: ReadonlyMap<string, unknown>): ReadonlySet<string> {
+    const answering = [...this.#last].filter(([node]) => heard.get(node) === null);
+    const said = answering.length === 0 ? [...this.#last] : answering;
+    const names = said.flatMap(([, { figures }]) => [
+      ...(figures.status?.configuration?.members.map(({ name }) => name) ?? []),
+      ...(figures.status?.nonVoters ?? []),
+    ]);
+    return new Set([this.first(), ...names]);
+  }
+}
+
+const SILENCES: Readonly<Record<string, Silence>> = { noproc: 'stranger', noconnection: 'gone', timeout: 'late' };
+
+/** `n2` before `n10`. */
+const byName = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });

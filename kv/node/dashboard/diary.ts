@@ -1,0 +1,115 @@
+/**
+ * What happened on a node of late: crashes, what supervisors did about them, nodes that came and went, and what the
+ * store said. A few lines are kept whether somebody looks or not, since whoever looks wants to know what was before.
+ */
+import {
+  crashChannel,
+  longScheduleChannel,
+  supervisorChannel,
+  type CrashReport,
+  type LocalNode,
+  type LongScheduleReport,
+  type Pid,
+  type SupervisorReport,
+} from '../../../runtime/index.ts';
+import { explainReason, subscribe } from '../../../runtime/internal.ts';
+import type { Happening } from './answers.ts';
+import { describeName } from './ids.ts';
+
+const KEPT_MAX = 100;
+const TEXT_MAX = 300;
+const STACK_MAX = 6;
+/** As the nodes of `quorate status` and its like are called, which come and go. */
+const OF_COMMANDS = /^quorate-.+-\d+-[\da-f]+@/;
+
+type Line = Pick<Happening, 'kind' | 'subject' | 'text'> & Partial<Happening>;
+
+export class Diary {
+  readonly #kept: Happening[] = [];
+  readonly #node: LocalNode;
+  readonly #now: () => number;
+  #number = 0;
+
+  constructor(node: LocalNode, now: () => number) {
+    this.#node = node;
+    this.#now = now;
+  }
+
+  /** The newest come last. */
+  get lines(): readonly Happening[] {
+    return this.#kept;
+  }
+
+  add({ text, subject, ...line }: Line): void {
+    this.#number += 1;
+    const blank = { isBad: false, stack: [], supervisor: null, child: null };
+    const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
+    // a copy: a piece of a text keeps all of it alive
+    this.#kept.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
+    if (this.#kept.length > KEPT_MAX) this.#kept.shift();
+  }
+
+  /** Until the returned function is called. */
+  begin(): () => void {
+    const stops = [
+      subscribe(crashChannel, (report) => this.#onCrash(report)),
+      subscribe(supervisorChannel, (report) => this.#onSupervisor(report)),
+      subscribe(longScheduleChannel, (report) => this.#onSlow(report)),
+    ];
+    const onUp = (node: string): void => {
+      if (!OF_COMMANDS.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
+    };
+    const onDown = (node: string, reason: string): void => {
+      if (!OF_COMMANDS.test(node)) this.add({ kind: 'down', subject: node, text: reason, isBad: true });
+    };
+    this.#node.on('nodeup', onUp).on('nodedown', onDown);
+    return () => {
+      for (const stop of stops) stop();
+      this.#node.off('nodeup', onUp).off('nodedown', onDown);
+    };
+  }
+
+  /** Several nodes may live in one program. */
+  #isOwn({ nodeAtom: node, creation }: Pid): boolean {
+    return node === this.#node.nodeAtom && creation === this.#node.creation;
+  }
+
+  #onCrash({ pid, registeredName, initialCall, reason, stack }: CrashReport): void {
+    if (!this.#isOwn(pid)) return;
+    const subject = registeredName?.name ?? initialCall;
+    this.add({
+      kind: 'crash',
+      subject,
+      text: explainReason(reason).text,
+      stack: stack.slice(0, STACK_MAX),
+      isBad: true,
+    });
+  }
+
+  #onSupervisor({ supervisor, registeredName, context, reason, child }: SupervisorReport): void {
+    if (!this.#isOwn(supervisor)) return;
+    this.add({
+      kind: 'child',
+      subject: registeredName?.name ?? supervisor.toString(),
+      text: `${WORDS[context]}: ${explainReason(reason).text}`,
+      isBad: context !== 'child_terminated',
+      supervisor: supervisor.toString(),
+      child: describeName(child.id),
+    });
+  }
+
+  #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
+    if (node !== this.#node.name) return;
+    const text = ended
+      ? `did not get to its event loop for ${Math.round(durationMs)} ms`
+      : 'stands still: its processes are not shown until it goes on';
+    this.add({ kind: 'slow', subject: `thread ${thread}`, text });
+  }
+}
+
+const WORDS: Readonly<Record<SupervisorReport['context'], string>> = {
+  child_terminated: 'ended',
+  start_error: 'did not start',
+  shutdown: 'its supervisor gives up',
+  shutdown_error: 'did not shut down as told',
+};

@@ -1,0 +1,62 @@
+/** Keys of a bucket for the page, and one of them in detail: its value, what its life hangs on, and who holds what. */
+import { describeValue, presentEnv } from '../../../runtime/internal.ts';
+import { decodeKey, decodeValue } from '../../key.ts';
+import { PaxosKV } from '../../store/paxos-kv.ts';
+import { liveCell } from '../../bucket/operations/lifetime.ts';
+import { runRequest } from '../../bucket/operations/run-request.ts';
+import type { Cell } from '../../paxos/messages.ts';
+import type { KeyAnswer, KeysAnswer } from './answers.ts';
+import { describeName, encodedOfId, isTooLong, keyId, keyOfId, TOO_LONG_TEXT } from './ids.ts';
+import { fitting } from './work.ts';
+
+const SHOWN_MAX = 200;
+const VALUE_MAX = 20_000;
+const ANSWER_MS = 2500;
+const HELD = { committed: 'chosen', accepted: 'accepted', nil: 'nothing', unknown: 'silent' } as const;
+
+/** Called in a process of the node, as all of this. */
+export async function allKeys(bucket: string): Promise<readonly (readonly [name: string, key: unknown])[] | string> {
+  const found = await PaxosKV.keys({ bucket, strict: true, timeoutMs: ANSWER_MS });
+  if (!found.ok) return found.message;
+  return found.value.map((key) => [describeName(key), key] as const).sort(([a], [b]) => (a < b ? -1 : 1));
+}
+
+export function observeKeys(bucket: string, all: Awaited<ReturnType<typeof allKeys>>, find: string): KeysAnswer {
+  if (typeof all === 'string') return { bucket, problem: all, total: 0, shown: [] };
+  const fits = fitting(find);
+  const found = all.filter(([name]) => fits(name));
+  const shown = found.slice(0, SHOWN_MAX).map(([name, key]) => ({ id: keyId(key), name }));
+  return { bucket, problem: null, total: found.length, shown };
+}
+
+export async function observeKey(bucket: string, id: string): Promise<KeyAnswer> {
+  const unnamed = { bucket, id, name: '', value: null, isOnce: false, until: [], members: [] };
+  if (isTooLong(id)) return { ...unnamed, problem: TOO_LONG_TEXT };
+  const key = keyOfId(id);
+  const none = { ...unnamed, name: describeName(key) };
+  const options = { bucket, timeoutMs: ANSWER_MS };
+  const members = await PaxosKV.instanceStatus(key, options);
+  if (!members.ok) return { ...none, problem: members.message };
+  const shown = [...members.value].map(([node, { kind }]) => ({ node, holds: HELD[kind] }));
+  try {
+    const request = { kind: 'get', key: encodedOfId(id), timeoutMs: ANSWER_MS } as const;
+    const cell = await runRequest(bucket, request, {}, liveCell);
+    if (cell === null) return { ...none, members: shown, problem: null };
+    const value = describeValue(decodeValue(cell.value), VALUE_MAX);
+    return { ...none, members: shown, problem: null, value, isOnce: cell.once, until: lifetimesOf(cell) };
+  } catch (error) {
+    return { ...none, members: shown, problem: (error as Error).message };
+  }
+}
+
+function lifetimesOf({ bind }: Cell): KeyAnswer['until'] {
+  if (bind === null) return [];
+  const { pid, node, key, until } = bind;
+  const leftMs = until === null ? 0 : until - presentEnv().systemTime();
+  return [
+    ...(pid === null ? [] : [{ kind: 'process', what: pid.toString() } as const]),
+    ...(node === null ? [] : [{ kind: 'node', what: node } as const]),
+    ...(key === null ? [] : [{ kind: 'key', what: describeName(decodeKey(key.key)) } as const]),
+    ...(until === null ? [] : [{ kind: 'time', what: String(Math.max(0, leftMs)) } as const]),
+  ];
+}

@@ -1,0 +1,156 @@
+/**
+ * The observer page: a small web server on a node, which shows the whole cluster. It has a token in its address,
+ * listens on this machine only, and only reads, unless told otherwise. While no browser asks, nothing is looked at.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { gunzipSync } from 'node:zlib';
+import { assertFreeHandles, plainText } from '../../../runtime/internal.ts';
+import { hasCode, type LocalNode } from '../../../runtime/index.ts';
+import { StoreError } from '../../errors.ts';
+import { createBoundedServer, listenHttp } from '../../common/http.ts';
+import { judge, type AccessRules } from './access.ts';
+import { Answers } from './answer.ts';
+import { importPage } from './imports.ts';
+import { assertObserveOptions, type ObserveOptions } from './options.ts';
+
+export interface ObserverPage {
+  /** Where a browser finds it, with its token. */
+  readonly url: string;
+  /** Resolves when it does not listen any more. */
+  stop(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+const LOOPBACK = '127.0.0.1';
+/** More than the id of a key, or a value as it is shown. */
+const TEXT_MAX = 32_000;
+const TOKEN_BYTES = 18;
+const BODY_BYTES_MAX = 64 * 1024;
+
+const TYPES: Readonly<Record<string, string>> = {
+  html: 'text/html; charset=utf-8',
+  js: 'text/javascript; charset=utf-8',
+  css: 'text/css; charset=utf-8',
+  json: 'application/json; charset=utf-8',
+  text: 'text/plain; charset=utf-8',
+};
+/** Nothing comes from elsewhere, goes elsewhere, or is shown elsewhere. */
+const HEADERS: Readonly<Record<string, string>> = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  'x-content-type-options': 'nosniff',
+  'referrer-policy': 'no-referrer',
+  'cross-origin-opener-policy': 'same-origin',
+  'cross-origin-resource-policy': 'same-origin',
+  'cache-control': 'no-store',
+};
+
+/**
+ * `first`: the node whose view of the cluster is shown. Rejects with `badarg`, `port_in_use`, and `aborted` when the
+ * signal is.
+ */
+export async function serveObserver(
+  node: LocalNode,
+  first: () => string,
+  options: ObserveOptions = {},
+): Promise<ObserverPage> {
+  assertObserveOptions(options);
+  const { port = 0, host = LOOPBACK, hosts = [], token, actions: mayAct = false, signal } = options;
+  assertWanted(signal);
+  const secret = token ?? Buffer.from(node.scheduler.env.randomBytes(TOKEN_BYTES)).toString('base64url');
+  const rules: AccessRules = {
+    token: secret === false ? null : secret,
+    hosts: [...hosts, host].map((name) => name.toLowerCase()),
+    mayAct,
+  };
+  assertFreeHandles('observe');
+  const { PAGE_FILES } = await importPage();
+  const answers = new Answers(node, first, mayAct);
+  const server = await createBoundedServer((request, response) => {
+    serve(request, response, { rules, answers, files: PAGE_FILES }).catch((error: unknown) =>
+      hasCode(error, 'bad_frame')
+        ? answer(response, 400, 'text', 'that is not the id of a key\n')
+        : answer(response, 500, 'text', `${String(error)}\n`),
+    );
+  });
+  await listenHttp(server, 'observe', { port, host });
+  const { port: actual } = server.address() as { readonly port: number };
+  const stop = (): Promise<void> =>
+    new Promise((resolve) => {
+      signal?.removeEventListener('abort', stop);
+      server.close(() => resolve());
+      server.closeAllConnections();
+    });
+  if (signal?.aborted === true) await stop();
+  assertWanted(signal);
+  signal?.addEventListener('abort', stop, { once: true });
+  const at = host.includes(':') ? `[${host}]` : host;
+  const url = `http://${EVERYWHERE.has(host) ? LOOPBACK : at}:${actual}/${secret === false ? '' : `${secret}/`}`;
+  return { url, stop, [Symbol.asyncDispose]: stop };
+}
+
+function assertWanted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw new StoreError('aborted', 'not-applied', 'observe: its signal was aborted');
+}
+
+const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
+
+interface Served {
+  readonly rules: AccessRules;
+  readonly answers: Answers;
+  readonly files: Readonly<Record<string, string>>;
+}
+
+async function serve(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { rules, answers, files }: Served,
+): Promise<void> {
+  const access = judge(request, rules);
+  if (!access.ok) return answer(response, access.status, 'text', `${access.text}\n`);
+  const { path, query } = access;
+  if (request.method === 'POST') {
+    const done = path === 'do' ? await answers.act(await readJson(request)) : null;
+    if (done === null) return answer(response, 400, 'text', 'there is no such action\n');
+    return answer(response, 200, 'json', JSON.stringify(done, plain));
+  }
+  const file = files[path === '' ? 'index.html' : path];
+  if (typeof file === 'string') return sendFile(request, response, path === '' ? 'html' : path, file);
+  const found = path.startsWith('data/') ? answers.find(path.slice('data/'.length), query) : undefined;
+  if (found === undefined) return answer(response, 404, 'text', 'there is nothing of that name\n');
+  answer(response, 200, 'json', JSON.stringify(await found, plain));
+}
+
+/** Whoever has made a text: it neither fills the page nor turns round what stands beside it. */
+function plain(_name: string, value: unknown): unknown {
+  if (typeof value !== 'string') return value;
+  const lines = (value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX)}…` : value).split('\n');
+  return lines.map((line) => plainText(line, Infinity)).join('\n');
+}
+
+function answer(response: ServerResponse, status: number, type: string, body: string | Uint8Array): void {
+  if (!response.headersSent) response.writeHead(status, { ...HEADERS, 'content-type': TYPES[type] }).end(body);
+}
+
+function sendFile({ headers }: IncomingMessage, response: ServerResponse, path: string, file: string): void {
+  const packed = Buffer.from(file, 'base64');
+  const type = path.slice(path.lastIndexOf('.') + 1);
+  const isKnown = String(headers['accept-encoding']).includes('gzip');
+  if (isKnown) response.setHeader('content-encoding', 'gzip');
+  answer(response, 200, type, isKnown ? packed : gunzipSync(packed));
+}
+
+/** Undefined when it is none, or too long. */
+async function readJson(request: IncomingMessage): Promise<unknown> {
+  let text = '';
+  for await (const chunk of request.setEncoding('utf8')) {
+    text += chunk;
+    if (text.length > BODY_BYTES_MAX) return undefined;
+  }
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

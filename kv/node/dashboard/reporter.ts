@@ -1,0 +1,133 @@
+/**
+ * The process `Quorate.Observer` of each node: says how the node is, to the observer page of any node. It only reads,
+ * what it says is bounded, and while nobody asks it does nothing but keep the diary.
+ */
+import { innerOf, nameAtom, runProcess } from '../../../runtime/internal.ts';
+import type { Atom, Pid, Self, ThreadStats } from '../../../runtime/index.ts';
+import { Next, Supervisor } from '../../../supervisors/index.ts';
+import { replyTo } from '../../../supervisors/server/call.ts';
+import type { Call, CallResult, CastResult, From } from '../../../supervisors/index.ts';
+import { isText, union, type Shape } from '../../common/shape.ts';
+import { StoreServer } from '../../common/store-server.ts';
+import type { Branch, NodeFigures, ProcessAnswer } from './answers.ts';
+import { pidOf, takeCensus, type Counted, type Order } from './census.ts';
+import type { Diary } from './diary.ts';
+import { Fresh } from './fresh.ts';
+import { treesOf } from './trees.ts';
+import { markInternal } from '../../common/processes.ts';
+
+export const OBSERVER: Atom = nameAtom('Quorate.Observer');
+
+/** As many processes as a page shows. */
+const PROCESSES_MAX = 60;
+const LOOKING_MAX = 16;
+const FRESH_MS = 500;
+const FIND_MAX = 200;
+
+export interface Figures {
+  readonly kind: 'figures';
+}
+export interface Trees {
+  readonly kind: 'trees';
+}
+export interface Processes {
+  readonly kind: 'processes';
+  readonly by: Order;
+  readonly find: string;
+}
+export interface OneProcess {
+  readonly kind: 'process';
+  readonly id: string;
+}
+export type Question = Figures | Trees | Processes | OneProcess;
+
+type ObserverCall =
+  | Call<Figures, NodeFigures | null>
+  | Call<Trees, readonly Branch[] | null>
+  | Call<Processes, Counted | null>
+  | Call<OneProcess, ProcessAnswer | null>;
+
+const isOrder: Shape = (value) => value === 'mailbox' || value === 'memory';
+const isShort: Shape = (value) => isText(value) && (value as string).length <= FIND_MAX;
+export const isQuestion: Shape = union({
+  figures: {},
+  trees: {},
+  processes: { by: isOrder, find: isShort },
+  process: { id: isShort },
+});
+
+/** Without whatever else a peer has put into it. */
+function keyOf(question: Question): string {
+  if (question.kind === 'processes') return `${question.kind} ${question.by} ${question.find}`;
+  return question.kind === 'process' ? `${question.kind} ${question.id}` : question.kind;
+}
+
+export interface ReporterArgs {
+  readonly threads: () => Promise<readonly ThreadStats[]>;
+  readonly diary: Diary;
+  readonly figures: () => Promise<NodeFigures>;
+}
+
+class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
+  protected override readonly asks: Shape = isQuestion;
+  protected override readonly tells: Shape = () => false;
+  #args!: ReporterArgs;
+  #fresh!: Fresh;
+  #looking = 0;
+
+  protected override begin(args: ReporterArgs): ReturnType<typeof Next.ok<null>> {
+    this.#args = args;
+    this.#fresh = new Fresh(innerOf(this.self).scheduler.env, FRESH_MS);
+    this.self.signal.addEventListener('abort', args.diary.begin());
+    return Next.ok(null);
+  }
+
+  /** Answered when it is found out, and others are heard meanwhile; null: it could not be, or too many ask at once. */
+  protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
+    const { self } = this;
+    const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
+    const timesLonger = question.kind === 'figures' ? 1 : undefined;
+    this.#fresh.get(keyOf(question), () => this.#find(question), timesLonger).then(answer, () => answer(null));
+    return Next.noreply(null);
+  }
+
+  protected override onCast(): CastResult<null> {
+    return Next.noreply(null);
+  }
+
+  #find(question: Question): Promise<unknown> {
+    if (question.kind === 'figures') return this.#args.figures();
+    // each looks at all processes, those of the others too
+    if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('too many look at once'));
+    this.#looking += 1;
+    const { scheduler } = innerOf(this.self);
+    return runProcess<unknown>(scheduler, async (own) => {
+      const threads = (await this.#args.threads()).map(({ thread }) => thread);
+      switch (question.kind) {
+        case 'trees':
+          return treesOf(own, threads);
+        case 'processes':
+          return takeCensus(own, threads, { ...question, kind: 'top', most: PROCESSES_MAX });
+        case 'process':
+          return findOne(own, threads, question.id);
+      }
+    }).finally(() => (this.#looking -= 1));
+  }
+}
+
+async function findOne(self: Self, threads: readonly number[], id: string): Promise<ProcessAnswer | null> {
+  const [thread, count] = id.split('.').map(Number);
+  if (pidOf(self.nodeAtom, id) === undefined || !threads.includes(thread as number)) return null;
+  const found = await takeCensus<ProcessAnswer>(self, [thread as number], { kind: 'one', count: count as number });
+  return found.rows.find((row) => row.id === id) ?? null;
+}
+
+/** Called on the thread that started the node; ends with it. */
+export async function startReporter(self: Self, args: ReporterArgs): Promise<void> {
+  const start = (own: Self): Promise<Pid> => {
+    markInternal(own);
+    return Reporter.startLink(args, { self: own, name: OBSERVER });
+  };
+  const supervisor = await Supervisor.startLink({ children: [{ id: 'observer', start }] }, { self });
+  self.unlink(supervisor);
+}

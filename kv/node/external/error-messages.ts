@@ -1,0 +1,26 @@
+/** The errors of a node and its buckets in Postgres and Redis mode, in the format of runtime/error-messages.ts. */
+import { errorFactory, type ErrorFactory } from '../../../runtime/internal.ts';
+import { storeErrorFactory, type StoreErrorFactory } from '../../errors.ts';
+
+export const EXTERNAL_ERRORS = {
+  backend_unreachable: [
+    'backend_unavailable',
+    'startQuorate could not use <backend> within <timeoutMs> ms: <why>. Check the server and the option <backend>.',
+  ],
+  invalid_backend_url: ['badarg', 'startQuorate: <argument> must be <expected>.'],
+  lifetime_key_unsupported: [
+    'invalid_value',
+    'The lifetime key is not available in Postgres and Redis mode. Use ttlMs, or pid or node of this instance.',
+  ],
+  lifetime_on_other_node: [
+    'invalid_value',
+    'In Postgres and Redis mode, the lifetimes pid and node must belong to the instance that writes the key, not to <node>.',
+  ],
+  ephemeral_unsupported: [
+    'invalid_value',
+    'Bucket <bucket> cannot be ephemeral in Postgres and Redis mode. Give its keys a lifetime instead.',
+  ],
+} as const;
+
+export const externalError: ErrorFactory<typeof EXTERNAL_ERRORS> = errorFactory(EXTERNAL_ERRORS);
+export const externalStoreError: StoreErrorFactory<typeof EXTERNAL_ERRORS> = storeErrorFactory(EXTERNAL_ERRORS);

@@ -1,0 +1,240 @@
+/** `kv`: the key-value API for values that change. Each key is a register with its own consensus instance. */
+import { AsyncResource } from 'node:async_hooks';
+import { Anew, AS_IT_IS, type ChangeFunction } from '../bucket/operations/apply-change.ts';
+import { changeRegister } from './cas-paxos.ts';
+import { PaxosKV } from './paxos-kv.ts';
+import { aborted, StoreError, writeOnce } from '../errors.ts';
+import { fenced, type UnderLock } from '../bucket/operations/holding.ts';
+import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
+import {
+  holdingOptions,
+  readScanOptions,
+  registerOptions,
+  writeOptions,
+  type RegisterOptions,
+  type ScanOptions,
+  type WriteOptions,
+} from '../bucket/operations/kv-options.ts';
+import { liveCell, withLifetime } from '../bucket/operations/lifetime.ts';
+import type { Written } from '../paxos/change.ts';
+import type { Guard } from '../paxos/messages.ts';
+import { plain, type Done, type Style } from '../bucket/operations/results.ts';
+import { runRequest } from '../bucket/operations/run-request.ts';
+import { equalTerms } from '../../runtime/internal.ts';
+import { watch } from './watch/watch.ts';
+
+/** A key and its value, as `kv.list` yields them. */
+export interface KvEntry<T = unknown> {
+  readonly key: unknown;
+  readonly value: T;
+}
+
+/** How many reads one `list` has in flight. This also bounds the number of values that it buffers. */
+const LIST_READS_MAX = 32;
+
+/**
+ * Returns the value of a key, or null if the key does not exist.
+ *
+ * ```ts
+ * const color = await kv.get<string>('color'); // 'red' or null
+ * ```
+ *
+ * The read is linearizable: it sees every write that was acknowledged before the call. It rejects with `no_quorum` or
+ * `timeout` if a majority of the voters cannot be reached.
+ */
+async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<T | null> {
+  const { bucket, timeoutMs } = registerOptions('kv.get', options);
+  const request = { kind: 'get', key: accepted('kv.get', encodeKey(key)), timeoutMs } as const;
+  const cell = await runRequest(bucket, request, options, liveCell);
+  return cell === null ? null : (decodeValue(cell.value) as T);
+}
+
+/**
+ * Stores a value and returns it. The last write wins, and the value null deletes the key.
+ *
+ * ```ts
+ * await kv.set('session', { user: 'anna' }, { ttlMs: 60_000 });
+ * ```
+ *
+ * An existing key keeps its TTL and its other lifetimes unless the options contain a new lifetime.
+ *
+ * After a rejection with `no_quorum` or `timeout`, nothing was written. After `unknown`, the write may still take
+ * effect. A key that was created by `PaxosKV.put` cannot be changed (`write_once`).
+ */
+async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promise<T> {
+  const of = 'kv.set';
+  const read = writeOptions(of, options);
+  if (value === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: the value is undefined`);
+  const stored = value === null ? null : accepted(of, encodeValue(value));
+  const encoded = accepted(of, encodeKey(key));
+  const { bucket, guard } = read;
+  await withLifetime(read, options, ({ lifetime, timeoutMs }) => {
+    const write = { kind: 'write', value: stored, lifetime: lifetime ?? 'kept', expected: 'any', guard } as const;
+    return runRequest(bucket, { ...write, key: encoded, timeoutMs }, options, writtenUnder(guard));
+  });
+  return value;
+}
+
+/**
+ * Atomically replaces the value of a key with `fn(value)` and returns the new value. `fn` receives null if the key does
+ * not exist, and it can return null to delete the key.
+ *
+ * ```ts
+ * const visits = await kv.update<number>('visits', (n) => (n ?? 0) + 1);
+ * ```
+ *
+ * `fn` must be synchronous and free of side effects, because it runs again after a conflict. If it throws, the call
+ * rejects with that error and nothing is written. If it returns the value unchanged, nothing is written and the TTL is
+ * not renewed; use `touch` for that. Other failures are the same as for `set`.
+ */
+function update<T = unknown>(key: unknown, fn: (value: T | null) => T, options?: WriteOptions): Promise<T>;
+function update<T = unknown>(key: unknown, fn: ChangeFunction<T>, options?: WriteOptions): Promise<T | null>;
+async function update<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
+  const { value } = await changeRegister('kv.update', key, fn as ChangeFunction, options);
+  return decodeValue(value) as T | null;
+}
+
+/**
+ * Stores `value` only if the current value is deeply equal to `expected`, and returns whether it did. Pass null as
+ * `expected` to require that the key does not exist.
+ *
+ * ```ts
+ * const isMine = await kv.compareAndSet('owner', null, 'anna');
+ * ```
+ *
+ * The comparison cannot detect a value that changed and then changed back. If that matters, include a counter in the
+ * value. Failures are the same as for `set`.
+ */
+async function compareAndSet(
+  key: unknown,
+  expected: unknown,
+  value: unknown,
+  options: WriteOptions = {},
+): Promise<boolean> {
+  const of = 'kv.compareAndSet';
+  // A stored value is never undefined, so the comparison could never succeed. A missing key is null.
+  if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
+  // Copy both values, because the caller may mutate them while the operation is in flight.
+  const [before, after] = [expected, value].map((one) => one && decodeValue(accepted(of, encodeValue(one))));
+  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new Anew(after) : AS_IT_IS);
+  const changed = await changeRegister(of, key, fn, options);
+  return changed.kind === 'write' || equalTerms(decodeValue(changed.value), before);
+}
+
+/**
+ * Deletes a key and returns whether it existed. Failures are the same as for `set`.
+ *
+ * ```ts
+ * await kv.delete('session');
+ * ```
+ */
+async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): Promise<boolean> {
+  const { bucket, timeoutMs, guard } = holdingOptions('kv.delete', options);
+  const write = { kind: 'write', value: null, lifetime: null, expected: 'any', guard } as const;
+  const request = { ...write, key: accepted('kv.delete', encodeKey(key)), timeoutMs };
+  return runRequest(bucket, request, options, writtenUnder(guard));
+}
+
+/**
+ * Replaces the lifetimes of a key without changing its value, and returns whether the key exists. Without a lifetime in
+ * the options, the key becomes permanent.
+ *
+ * ```ts
+ * await kv.touch('session', { ttlMs: 60_000 });
+ * ```
+ *
+ * After `touch` returns true, the previous lifetimes can no longer delete the key, even if one had just ended. Failures
+ * are the same as for `set`.
+ */
+async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean> {
+  const read = writeOptions('kv.touch', options);
+  const { bucket, guard } = read;
+  const encoded = accepted('kv.touch', encodeKey(key));
+  return withLifetime(read, options, (given) =>
+    runRequest(bucket, { kind: 'touch', key: encoded, guard, ...given }, options, writtenUnder(guard)),
+  );
+}
+
+/**
+ * Iterates over the keys of a bucket and their values, in no particular order. `prefix` is the beginning of a string
+ * key, or the first elements of an array or tuple key.
+ *
+ * ```ts
+ * for await (const { key, value } of kv.list({ prefix: 'session:', limit: 100 })) console.log(key, value);
+ * ```
+ *
+ * Each value is read as by `get`, but the listing is not a snapshot. A key that exists during the whole iteration
+ * appears exactly once, and a key that is created or deleted meanwhile may or may not appear. The iteration throws
+ * `no_quorum` or `timeout` if a majority of the voters cannot be reached.
+ */
+function list<T = unknown>(options: ScanOptions = {}): AsyncGenerator<KvEntry<T>, void> {
+  const { bucket, limit } = accepted('kv.list', readScanOptions(options));
+  const { signal } = options;
+  // The scan has no limit, because keys that are deleted before they are read must not count.
+  const keys = PaxosKV.scan({ ...options, limit: Infinity });
+  // The scan uses the node of this call. The reads must use the same node, wherever the iterator is consumed.
+  const read = AsyncResource.bind(async (key: unknown) => ({
+    key,
+    value: await get<T>(key, signal === undefined ? { bucket } : { bucket, signal }),
+  }));
+  return readEntries(keys, read, limit, signal);
+}
+
+async function* readEntries<T>(
+  keys: AsyncIterator<unknown>,
+  read: (key: unknown) => Promise<KvEntry<T | null>>,
+  limit: number,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KvEntry<T>, void> {
+  for (let left = limit; left > 0;) {
+    const batch = await take(keys, Math.min(left, LIST_READS_MAX));
+    if (batch.length === 0) return;
+    for (const { key, value } of await Promise.all(batch.map((one) => read(one)))) {
+      if (signal?.aborted === true) throw aborted('not-applied');
+      if (value === null) continue;
+      left -= 1;
+      yield { key, value };
+    }
+  }
+}
+
+async function take(keys: AsyncIterator<unknown>, count: number): Promise<unknown[]> {
+  const taken: unknown[] = [];
+  while (taken.length < count) {
+    const next = await keys.next();
+    if (next.done === true) break;
+    taken.push(next.value);
+  }
+  return taken;
+}
+
+/** Converts the outcome of a write to whether it was applied. The value may have been overwritten since. */
+function writtenUnder(guard: Guard | null): Style<boolean> {
+  return plain((outcome: Done): boolean => {
+    const result = outcome.result as Written;
+    if (result === 'write_once') throw writeOnce(false);
+    if (result === 'fenced') throw fenced(outcome.kind === 'ok' ? outcome.cell?.guard : undefined, guard);
+    return result === 'written';
+  });
+}
+
+/**
+ * The replicated key-value store. Its functions resolve to the plain value, or reject with a `StoreError` that has a
+ * `code` and an `outcome`. A missing key reads as null.
+ *
+ * Writes accept lifetimes, which delete the key automatically: after `ttlMs`, when the process `pid` exits, or when
+ * `node` goes down. Lifetimes in a write replace all previous lifetimes of the key.
+ *
+ * Writes also accept `holding`, a lock that fences the write. The write rejects with `lock_lost` if that lock is no
+ * longer held, and with `fenced` if a later holder has already written the key. In both cases nothing is written.
+ */
+export const kv: {
+  readonly get: typeof get;
+  readonly set: typeof set;
+  readonly update: typeof update;
+  readonly compareAndSet: typeof compareAndSet;
+  readonly delete: typeof remove;
+  readonly touch: typeof touch;
+  readonly list: typeof list;
+  readonly watch: typeof watch;
+} = { get, set, update, compareAndSet, delete: remove, touch, list, watch };

@@ -1,0 +1,163 @@
+/**
+ * Acceptors as servers on ports, for those who want to see Paxos run between programs: the requests of `roles.ts` as
+ * length-prefixed terms over TCP. A server that does not answer counts as one that is down.
+ */
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { decodeTerm, encodeTerm, FrameParser } from '../../../runtime/internal.ts';
+import { VALUE_BYTES_MAX } from '../../key.ts';
+import type { Accepted, Ballot, Nack, Promised } from '../../paxos/messages.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
+import { accept, judgeAccepts, judgePromises, prepare, seatsOf, startAcceptors } from './roles.ts';
+import type { Acceptor, Chosen } from './roles.ts';
+
+const FRAMING = { lengthBytes: 4, frameBytesMax: 2 * VALUE_BYTES_MAX } as const;
+const ANSWER_MS = 2000;
+
+export interface ServedAcceptor {
+  readonly host: string;
+  readonly port: number;
+  readonly acceptor: Acceptor;
+  /** Resolves when the port is free and every connection has ended. */
+  close(): Promise<void>;
+}
+
+/** Where an acceptor is served. */
+export interface AcceptorAddress {
+  readonly port: number;
+  /** Default 127.0.0.1. */
+  readonly host?: string;
+}
+
+interface Ask {
+  readonly what: 'prepare' | 'accept';
+  readonly key: unknown;
+  readonly ballot: Ballot;
+  readonly value: unknown;
+}
+
+interface Answer {
+  readonly seats: number;
+  readonly reply: Promised | Accepted | Nack;
+}
+
+/**
+ * Serves as many acceptors that vote together, each on a port of its own. For learning and for tests: the ports are on
+ * loopback and ask for no cookie, so every user of the machine can vote there, and store as much as he likes.
+ *
+ * ```ts
+ * const servers = await PaxosRoles.serveAcceptors(3);
+ * await PaxosRoles.runPaxosOn(servers, 'key', PaxosRoles.ballotOf(1, 1), 'x'); // { value: 'x', ballot }
+ * ```
+ *
+ * `ports` are free ones by default. Rejects with what Node says of a port that cannot be had; then none is served.
+ */
+export async function serveAcceptors(count: number, ports: readonly number[] = []): Promise<ServedAcceptor[]> {
+  const acceptors = startAcceptors(count);
+  const serving = await Promise.allSettled(acceptors.map((acceptor, i) => serve(acceptor, ports[i] ?? 0)));
+  const served = serving.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  const failed = serving.find((one) => one.status === 'rejected');
+  if (failed === undefined) return served;
+  await Promise.all(served.map((one) => one.close()));
+  throw failed.reason;
+}
+
+function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket)).on('error', () => undefined);
+    const answer = (frame: Uint8Array): void => {
+      if (socket.writableLength > FRAMING.frameBytesMax) throw new RangeError('the answers are not read');
+      const { what, key, ballot, value } = decodeTerm(frame) as Ask;
+      const reply = what === 'prepare' ? prepare(acceptor, key, ballot) : accept(acceptor, key, ballot, value);
+      socket.write(framed({ seats: seatsOf([acceptor]), reply }));
+    };
+    takeFrames(socket, answer);
+  });
+  return new Promise((resolve, reject) => {
+    server.once('error', reject);
+    server.listen({ port, host: '127.0.0.1', exclusive: true }, () => {
+      const close = (): Promise<void> =>
+        new Promise((done) => {
+          server.close(() => done());
+          for (const socket of sockets) socket.destroy();
+        });
+      resolve({ host: '127.0.0.1', port: (server.address() as AddressInfo).port, acceptor, close });
+    });
+  });
+}
+
+/**
+ * `runPaxos` with acceptors that are served: resolves to the value that is chosen, null when fewer than a quorum
+ * answer.
+ *
+ * ```ts
+ * const chosen = await PaxosRoles.runPaxosOn(await PaxosRoles.serveAcceptors(3), 'x', ballot, 'apple');
+ * ```
+ */
+export async function runPaxosOn(
+  servers: readonly AcceptorAddress[],
+  key: unknown,
+  ballot: Ballot,
+  value: unknown,
+): Promise<Chosen | null> {
+  for (let own = ballot; ;) {
+    const promised = await askAll<Promised>(servers, { what: 'prepare', key, ballot: own, value: null });
+    if (promised === null) return null;
+    const first = judgePromises(promised.replies, promised.seats);
+    const chosen = first.ok && first.found !== null ? first.found.value : value;
+    if (first.ok && chosen === null) return { value: null, ballot: own };
+    const accepted = first.ok
+      ? await askAll<Accepted>(servers, { what: 'accept', key, ballot: own, value: chosen })
+      : null;
+    if (first.ok && accepted === null) return null;
+    const second = accepted === null ? first : judgeAccepts(accepted.replies, accepted.seats);
+    if (second.ok) return { value: chosen, ballot: own };
+    own = { ...own, round: second.highest.round + 1 };
+  }
+}
+
+/** The replies of those that answer; null when they are no quorum. */
+async function askAll<T extends Promised | Accepted>(
+  servers: readonly AcceptorAddress[],
+  ask: Ask,
+): Promise<{ readonly seats: number; readonly replies: readonly (T | Nack)[] } | null> {
+  const answers = (await Promise.all(servers.map((server) => askOne(server, ask)))).filter((one) => one !== null);
+  const seats = answers[0]?.seats ?? Infinity;
+  return answers.length < quorumSize(seats) ? null : { seats, replies: answers.map(({ reply }) => reply as T | Nack) };
+}
+
+/** Null when there is no answer. */
+function askOne({ host = '127.0.0.1', port }: AcceptorAddress, ask: Ask): Promise<Answer | null> {
+  return new Promise((resolve) => {
+    const socket = connect(port, host);
+    const end = (answer: Answer | null): void => {
+      socket.destroy();
+      resolve(answer);
+    };
+    socket.setTimeout(ANSWER_MS, () => end(null));
+    socket.on('error', () => end(null)).on('close', () => end(null));
+    takeFrames(socket, (frame) => end(decodeTerm(frame) as Answer));
+    socket.write(framed(ask));
+  });
+}
+
+/** What is no frame, or no question, ends the connection. */
+function takeFrames(socket: Socket, take: (frame: Uint8Array) => void): void {
+  const parser = new FrameParser(FRAMING);
+  socket.on('data', (chunk) => {
+    try {
+      parser.push(chunk);
+      for (let frame = parser.next(); frame !== null; frame = parser.next()) take(frame);
+    } catch {
+      socket.destroy();
+    }
+  });
+}
+
+function framed(term: Ask | Answer): Uint8Array {
+  const bytes = encodeTerm(term);
+  const head = Buffer.alloc(4);
+  head.writeUInt32BE(bytes.length);
+  return Buffer.concat([head, bytes]);
+}

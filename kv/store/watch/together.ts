@@ -1,0 +1,62 @@
+/**
+ * Watches of one thread that have the same question share the answer. Not the one that is under way when they come,
+ * which may be older than what they know: the next one, which the first of them asks for.
+ */
+import { onAbort } from '../../../runtime/internal.ts';
+import { aborted } from '../../errors.ts';
+import { KeyMap } from '../../key-map.ts';
+
+/** Null: who asked has failed, or ended. */
+type Answer = { readonly value: unknown } | null;
+type Waiting = Set<(answer: Answer) => void>;
+
+const underWay: WeakMap<object, Map<string, Waiting>> = new WeakMap();
+
+/** Rejects with `aborted`, or as its own `ask` does; never for what has happened to another. */
+export async function askTogether<T>(
+  thread: object,
+  question: string,
+  signal: AbortSignal,
+  ask: () => Promise<T>,
+): Promise<T> {
+  const questions = underWay.get(thread) ?? new KeyMap<Waiting>();
+  underWay.set(thread, questions);
+  for (let isFresh = false; !signal.aborted; isFresh = true) {
+    const waiting = questions.get(question);
+    if (waiting === undefined) return askForAll(questions, question, signal, ask);
+    const answer = await answerFor(waiting, signal);
+    if (isFresh && answer !== null) return answer.value as T;
+  }
+  throw aborted('not-applied');
+}
+
+async function askForAll<T>(
+  questions: Map<string, Waiting>,
+  question: string,
+  signal: AbortSignal,
+  ask: () => Promise<T>,
+): Promise<T> {
+  const waiting: Waiting = new Set();
+  questions.set(question, waiting);
+  let answer: Answer = null;
+  try {
+    const value = await ask();
+    if (!signal.aborted) answer = { value };
+    return value;
+  } finally {
+    questions.delete(question);
+    for (const give of waiting) give(answer);
+  }
+}
+
+function answerFor(waiting: Waiting, signal: AbortSignal): Promise<Answer> {
+  return new Promise((resolve) => {
+    const give = (answer: Answer): void => {
+      waiting.delete(give);
+      unlisten();
+      resolve(answer);
+    };
+    const unlisten = onAbort(signal, () => give(null));
+    waiting.add(give);
+  });
+}

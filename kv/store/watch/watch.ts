@@ -1,0 +1,145 @@
+/** Watching keys: what is chosen for them, as it happens. */
+import {
+  currentSelf,
+  hasStopped,
+  onAbort,
+  presentEnv,
+  refuseNextTurn,
+  runningScheduler,
+} from '../../../runtime/internal.ts';
+import { Exit, type Self } from '../../../runtime/index.ts';
+import { createPrefix, type Selector } from '../../common/selector.ts';
+import { StoreError } from '../../errors.ts';
+import { encodeKey, type Checked } from '../../key.ts';
+import { readWatchOptions, type WatchOptions } from '../../bucket/operations/kv-options.ts';
+import { presentScheduler } from '../../common/scheduler.ts';
+import { EventQueue } from './event-queue.ts';
+import type { WatchPlan } from '../../bucket/learner/subscription.ts';
+import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
+
+/**
+ * Watches a key, or with `{ prefix }` all keys with that prefix. The iterator first yields the current values and then
+ * every change, in order for each key. If changes may have been missed, it yields a `gap` event and then the current
+ * values.
+ *
+ * ```ts
+ * for await (const event of kv.watch('visits')) if (event.kind === 'value') console.log(event.value);
+ * ```
+ *
+ * A prefix is the beginning of a string key, or the first elements of an array or tuple key. To watch a key that is
+ * itself an object with the single field `prefix` or `key`, pass `{ key: thatKey }`.
+ *
+ * A change normally arrives within milliseconds, or within seconds if its notification was lost. Without a quorum the
+ * watch waits. A reader that falls behind by `eventsMax` events or 64 MiB receives a gap with the reason `overflow`.
+ *
+ * The watch ends on `break` or `return()`, when `signal` aborts, when the calling process exits, or when the bucket
+ * stops on this node. It may survive a quick restart of the bucket, so watch again only after it has ended.
+ *
+ * The first `next()` rejects with `invalid_value`, `no_node` or `no_bucket`.
+ */
+export function watch<T = unknown>(
+  what: unknown,
+  options: WatchOptions = {},
+): AsyncIterableIterator<WatchEvent<T>, undefined> {
+  // at once: who gives a callback never asks for a first event
+  if (typeof options === 'function')
+    throw new StoreError(
+      'invalid_value',
+      'not-applied',
+      'watch: takes no callback; write for await (const event of watch(key))',
+    );
+  return new Watch<T>(what, options);
+}
+
+class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
+  readonly #selector: Checked<Selector>;
+  readonly #options: WatchOptions;
+  readonly #caller: Self | undefined = currentSelf();
+  /** That of the call: the first `next` may come from anywhere. */
+  readonly #at = runningScheduler();
+  #queue: EventQueue<WatchEvent> | null = null;
+  #process: Self | null = null;
+
+  constructor(what: unknown, options: WatchOptions) {
+    this.#selector = readSelector(what);
+    this.#options = options;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<WatchEvent<T>, undefined>> {
+    try {
+      this.#queue ??= this.#start();
+    } catch (error) {
+      this.#queue = new EventQueue(1);
+      this.#queue.end();
+      return refuseNextTurn(presentEnv(), error);
+    }
+    return this.#queue.take() as Promise<IteratorResult<WatchEvent<T>, undefined>>;
+  }
+
+  return(): Promise<IteratorResult<WatchEvent<T>, undefined>> {
+    this.#queue ??= new EventQueue(1);
+    this.#stop();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  throw(error: unknown): Promise<IteratorResult<WatchEvent<T>, undefined>> {
+    void this.return();
+    return Promise.reject(error as Error);
+  }
+
+  #start(): EventQueue<WatchEvent> {
+    const plan = readPlan(this.#selector, this.#options);
+    if (!plan.ok) throw new StoreError('invalid_value', 'not-applied', `watch: ${plan.path}: ${plan.message}`);
+    const queue = new EventQueue<WatchEvent>(plan.value.eventsMax);
+    const { signal } = this.#options;
+    const at = this.#at !== null && !hasStopped(this.#at) ? this.#at : presentScheduler();
+    const stop = (): void => this.#stop();
+    const ends = [signal, this.#caller?.signal].filter((one) => one !== undefined);
+    if (ends.some(({ aborted }) => aborted)) {
+      queue.end();
+      return queue;
+    }
+    const unlisten = ends.map((one) => onAbort(one, stop));
+    at.spawn(async (self) => {
+      this.#process = self;
+      self.signal.addEventListener('abort', () => {
+        queue.end();
+        for (const end of unlisten) end();
+      });
+      if (queue.isEnded) return;
+      await new Watcher(at, self, plan.value, queue).run().catch((error: unknown) => queue.end(endOfWatch(error)));
+    });
+    return queue;
+  }
+
+  #stop(): void {
+    this.#queue?.end();
+    const self = this.#process;
+    if (self !== null && !self.signal.aborted) self.exit(self.pid, Exit.kill);
+  }
+}
+
+function readPlan(selector: Checked<Selector>, options: WatchOptions): Checked<WatchPlan> {
+  const read = readWatchOptions(options);
+  if (!read.ok) return read;
+  if (!selector.ok) return selector;
+  const { bucket, eventsMax } = read.value;
+  return { ok: true, value: { bucket, selector: selector.value, eventsMax } };
+}
+
+function readSelector(what: unknown): Checked<Selector> {
+  if (isOnly(what, 'prefix')) return createPrefix(what['prefix'], 'prefix');
+  const key = encodeKey(isOnly(what, 'key') ? what['key'] : what);
+  return key.ok ? { ok: true, value: { kind: 'key', key: key.value } } : key;
+}
+
+/** A plain object with that field and no other. */
+function isOnly(what: unknown, field: string): what is Readonly<Record<string, unknown>> {
+  if (typeof what !== 'object' || what === null || Object.getPrototypeOf(what) !== Object.prototype) return false;
+  const fields = Object.keys(what);
+  return fields.length === 1 && fields[0] === field;
+}

@@ -1,0 +1,270 @@
+/**
+ * The process behind one watch: it is fed by the learner of this node, or of a member when this node's acceptor does
+ * not vote, and looks itself at what is there: at first, after every gap, and slowly all the time, since a hint that
+ * something was chosen may be lost.
+ *
+ * Order matters: first it is fed, then it looks, so that nothing falls between the two. Where it hears the same twice
+ * its tracks tell.
+ */
+import { refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
+import { hasCode, type Self } from '../../../runtime/index.ts';
+import { isBucketHere } from '../../bucket/client.ts';
+import { collectCells, isUnchanged } from '../../bucket/collect-keys.ts';
+import { isLearnedTerm, readLearned, takenTerm } from '../../bucket/learner/feed-terms.ts';
+import type { GapReason } from '../../bucket/learner/learner.ts';
+import { selectsOf } from '../../common/selector.ts';
+import { aborted, noBucket, StoreError } from '../../errors.ts';
+import { KeyMap } from '../../key-map.ts';
+import { decodeKey, decodeValue, LARGE_BYTES, valueBytes } from '../../key.ts';
+import { newestChange, versionOf } from '../../paxos/change.ts';
+import type { Ballot, Cell, Key } from '../../paxos/messages.ts';
+import { plain } from '../../bucket/operations/results.ts';
+import { runRequest } from '../../bucket/operations/run-request.ts';
+import { pause } from '../../common/waiting.ts';
+import { tellTrouble } from '../../common/cast.ts';
+import type { EventQueue } from './event-queue.ts';
+import { lookInTurn } from '../../bucket/looks.ts';
+import { Subscription, type WatchPlan } from '../../bucket/learner/subscription.ts';
+import { awaitSlice } from './slices.ts';
+import { askTogether } from './together.ts';
+import { Tracks, type Told } from './tracks.ts';
+
+/** How late a change is told whose hint was lost, at most, while there is a quorum. */
+const LOOK_MS = 5000;
+/** Without a member to be fed by. */
+const LOOK_ALONE_MS = 500;
+/** Looking at all keys with a prefix may take its time, but not the machine's. */
+const LOOK_PAUSES = 20;
+const LOOK_GROWS_MS = 10;
+/** How long the feed has to bring what a look has seen before it. */
+const OVERTAKEN_MS = 250;
+/** So many looks in a row are left out for a feed that has more to bring. */
+const PUT_OFF_MAX = 3;
+const TOGETHER_MS = 1000;
+const AGAIN_MS = 20;
+const READS_AT_ONCE = 8;
+
+export type WatchEvent<T = unknown> =
+  /** The key has this value. `token` grows with every change of the key, also after it was gone. */
+  | { readonly kind: 'value'; readonly key: unknown; readonly value: T; readonly token: number }
+  /** A lifetime of the key ended, or it was deleted. */
+  | { readonly kind: 'erased'; readonly key: unknown }
+  /**
+   * Something may have been missed, of this key, or of any (without `key`). What is there now and was not told follows.
+   */
+  | { readonly kind: 'gap'; readonly reason: GapReason; readonly key?: unknown };
+
+/** Of a look: the watch begins, something was missed, or it is just time for one. */
+type Why = 'first' | 'gap' | 'calm';
+
+const asCell = plain((outcome) => (outcome.kind === 'ok' ? outcome.cell : null));
+
+const TIME: unique symbol = Symbol('time');
+
+export class Watcher {
+  readonly #at: Scheduler;
+  readonly #self: Self;
+  readonly #plan: WatchPlan;
+  readonly #queue: EventQueue<WatchEvent>;
+  readonly #tracks: Tracks = new Tracks();
+  /** Keys at which a look has overtaken the feed, which has said nothing of them since. */
+  readonly #overtaken: Map<Key, true> = new KeyMap();
+  readonly #subscription: Subscription;
+  #lookMs = LOOK_MS;
+  /** What a look is reckoned to take. */
+  #tookMs = 0;
+  /** The change that was told last, if its value is too large to be read only to see that it is the same. */
+  #large: Ballot | null = null;
+
+  constructor(at: Scheduler, self: Self, plan: WatchPlan, queue: EventQueue<WatchEvent>) {
+    this.#at = at;
+    this.#self = self;
+    this.#plan = plan;
+    this.#queue = queue;
+    this.#subscription = new Subscription(at, self, plan);
+  }
+
+  /** Resolves when the bucket was stopped on this node. Rejects with `no_bucket` when it does not run here. */
+  async run(): Promise<void> {
+    await this.#subscribe();
+    try {
+      await this.#look('first');
+      for (;;) {
+        await this.#follow();
+        await this.#subscribe();
+        await this.#gap('restarted');
+      }
+    } catch (error) {
+      if (!hasCode(error, 'no_bucket') && !hasCode(error, 'stopped')) throw error;
+    }
+  }
+
+  /** Takes what is fed, and looks now and then, until the feeder is lost. */
+  async #follow(): Promise<void> {
+    const { env } = this.#at;
+    let lookAtMs = this.#nextLookMs();
+    let againAtMs = 0;
+    let putOff = 0;
+    for (;;) {
+      const isOvertaken = this.#overtaken.size > 0;
+      const message: unknown = await this.#self.receive({
+        timeoutMs: Math.max(0, (isOvertaken ? againAtMs : lookAtMs) - env.now()),
+        otherwise: TIME,
+      });
+      if (isLearnedTerm(message)) await this.#take(message[1], message[2]);
+      else if (message === TIME && isOvertaken) await this.#lookAt([...this.#overtaken.keys()], 'gap');
+      else if (message === TIME) {
+        const feeds = await this.#subscription.ask();
+        if (feeds === 'lost') return;
+        putOff = feeds === 'busy' && putOff < PUT_OFF_MAX ? putOff + 1 : 0;
+        if (putOff === 0 && !(await this.#isUnchanged())) await this.#look('calm');
+        lookAtMs = this.#nextLookMs();
+        againAtMs = env.now() + OVERTAKEN_MS;
+      } else if (this.#subscription.feeder?.isEnd(message) === true) return;
+    }
+  }
+
+  async #isUnchanged(): Promise<boolean> {
+    const { bucket, selector } = this.#plan;
+    if (this.#large === null || selector.kind !== 'key' || this.#subscription.isAlone) return false;
+    return isUnchanged(this.#at, bucket, selector.key, this.#large);
+  }
+
+  /** Watches of prefixes look at the same moments: members go through their table once for all who ask together. */
+  #nextLookMs(): number {
+    const atMs = this.#at.env.now() + this.#lookMs;
+    return this.#plan.selector.kind === 'key' || this.#subscription.isAlone ? atMs : atMs - (atMs % TOGETHER_MS);
+  }
+
+  async #take(id: number, bytes: unknown): Promise<void> {
+    const feeder = this.#subscription.withId(id);
+    if (feeder === null) return;
+    let gap: GapReason | null = null;
+    const slice = awaitSlice(this.#at);
+    if (slice !== undefined) await slice;
+    const { list, count, fault } = readLearned(bytes, selectsOf(this.#plan.selector));
+    if (fault !== null) {
+      tellTrouble(this.#at, 'watch_error', `a watch has a gap, since ${feeder.name} fed it wrongly: ${fault}`);
+      gap = 'missed';
+    }
+    for (const fed of list) {
+      if (fed.kind === 'gap') gap = fed.reason;
+      const heard = fed.kind === 'cell' ? this.#hear(fed.key, fed.cell) : undefined;
+      if (heard !== undefined) await heard.then(() => awaitSlice(this.#at));
+    }
+    this.#self.send(feeder.to, takenTerm(this.#self.pid, id, count));
+    if (gap !== null) await this.#gap(gap);
+  }
+
+  #hear(key: Key, cell: Cell | null): Promise<void> | undefined {
+    // what was forgotten may be a life before the one that a read has found
+    if (cell === null && this.#tracks.skips(key, null)) return this.#lookAt([key], 'gap');
+    this.#overtaken.delete(key);
+    const told = this.#tracks.take(key, cell);
+    if (this.#plan.selector.kind === 'prefix') this.#tracks.tidyAfterFed(key, cell);
+    return this.#tell(key, told);
+  }
+
+  async #gap(reason: GapReason): Promise<void> {
+    const { selector } = this.#plan;
+    const key = selector.kind === 'key' ? { key: decodeKey(selector.key) } : {};
+    await this.#queue.push({ kind: 'gap', reason, ...key });
+    this.#tracks.open();
+    await this.#look('gap');
+    this.#tracks.close();
+  }
+
+  /** Gives something to wait for when the reader's queue is full. */
+  #tell(key: Key, told: readonly Told[]): Promise<void> | undefined {
+    let space: Promise<void> | undefined;
+    for (const one of told) {
+      const cell = one.kind === 'value' ? one.cell : null;
+      this.#large = valueBytes(cell) >= LARGE_BYTES ? newestChange(cell) : null;
+      space = this.#queue.push(eventOf(decodeKey(key), one), key.length + valueBytes(cell));
+    }
+    return space;
+  }
+
+  /** Tells what is there and was not told. */
+  async #look(why: Why): Promise<void> {
+    const { selector } = this.#plan;
+    const { env } = this.#at;
+    const startedMs = env.now();
+    await this.#lookAt(
+      selector.kind === 'key' ? [selector.key] : await this.#news(selector.prefix, why === 'calm'),
+      why,
+    );
+    const least = this.#subscription.isAlone ? LOOK_ALONE_MS : LOOK_MS;
+    // looks that were long all of a sudden have waited, for a quorum or for the reader
+    this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
+    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
+  }
+
+  async #lookAt(keys: readonly Key[], why: Why): Promise<void> {
+    for (let i = 0; i < keys.length; i += READS_AT_ONCE) {
+      const some = keys.slice(i, i + READS_AT_ONCE);
+      const cells = await Promise.all(some.map((key) => this.#read(key)));
+      for (const [j, key] of some.entries()) {
+        const cell = cells[j] ?? null;
+        const slice = awaitSlice(this.#at);
+        if (slice !== undefined) await slice;
+        this.#overtaken.delete(key);
+        if (why === 'calm' && !this.#subscription.isAlone && this.#tracks.skips(key, cell))
+          this.#overtaken.set(key, true);
+        else await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
+      }
+    }
+  }
+
+  async #read(key: Key): Promise<Cell | null> {
+    const { bucket } = this.#plan;
+    const request = { kind: 'get', key, timeoutMs: Infinity } as const;
+    const options = { noQuorum: 'retry', signal: this.#self.signal } as const;
+    return this.#together('value', key, () => runRequest(bucket, request, options, asCell));
+  }
+
+  #together<T>(what: 'value' | 'keys', of: Key, ask: () => Promise<T>): Promise<T> {
+    const { bucket } = this.#plan;
+    return askTogether(this.#at, `${what} ${bucket.length} ${bucket}${of}`, this.#self.signal, ask);
+  }
+
+  /** The keys of the prefix at which something is to be seen. */
+  async #news(prefix: Key, isCalm: boolean): Promise<Key[]> {
+    const { bucket, selector } = this.#plan;
+    for (;;) {
+      // a line before that for each part, so that other listings have only so many watches before them
+      const cells = await this.#together('keys', prefix, () =>
+        lookInTurn(this.#at, `watches of ${bucket}`, () =>
+          collectCells(this.#at, bucket, selector, { signal: this.#self.signal, stallsMsMax: Infinity }),
+        ),
+      );
+      const slice = awaitSlice(this.#at);
+      if (slice !== undefined) await slice;
+      if (cells !== null) return this.#tracks.news(cells, isCalm);
+      if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
+      await this.#pause(10 * AGAIN_MS);
+    }
+  }
+
+  /** Throws `aborted` when the watch has ended: what it asks through helpers would go on without it. */
+  async #pause(ms: number): Promise<void> {
+    const { signal } = this.#self;
+    if (!signal.aborted) await pause(this.#at.env, ms, signal);
+    if (signal.aborted) throw aborted('not-applied');
+  }
+
+  async #subscribe(): Promise<void> {
+    for (let tries = 1; !(await this.#subscription.renew()); tries++) await this.#pause(AGAIN_MS * Math.min(tries, 10));
+  }
+}
+
+function eventOf(key: unknown, told: Told): WatchEvent {
+  if (told.kind !== 'value') return { ...told, key };
+  return { kind: 'value', key, value: decodeValue(told.cell.value), token: versionOf(told.cell) };
+}
+
+/** What ends a watch, as its reader gets it. */
+export function endOfWatch(error: unknown): Error | null {
+  if (error instanceof StoreError && error.code === 'aborted') return null;
+  return error instanceof Error ? error : new StoreError('unknown', 'not-applied', String(error));
+}

@@ -1,0 +1,259 @@
+/**
+ * How commands reach a running cluster: they start a hidden node, which connects to the first node that answers.
+ */
+import { hostname } from 'node:os';
+import { hasCode, LocalNode, QuorateError, type Atom, type ResolveNode, type TupleOf } from '../../../runtime/index.ts';
+import {
+  addressInName,
+  createEpmd,
+  hostOf,
+  isHeldUp,
+  nameAtom,
+  realEnv,
+  runProcess,
+  tcpTransport,
+  tuple2,
+} from '../../../runtime/internal.ts';
+import { CallError } from '../../../supervisors/index.ts';
+import { ClusterServer } from '../../membership/cluster-server.ts';
+import { peerName } from '../../membership/peer-names.ts';
+import type { ClusterRequest } from '../../membership/state.ts';
+import { membersIn, type ClusterStatus } from '../../membership/status.ts';
+import { readPeers } from '../../node/modes/peers.ts';
+import { peersOf, readVariable, tlsOf } from '../../node/settings.ts';
+import { CLUSTER } from '../../common/cast.ts';
+import { list } from '../../common/list-names.ts';
+import { randomId } from '../../common/random-id.ts';
+import { readCookieIn } from '../../storage/cookie-file.ts';
+import type { AskedNode } from './commands.ts';
+import { givenCookie } from './cookie.ts';
+import { CommandError } from './exit-codes.ts';
+import { dataDirectory, findApplicationDirectory, nodesIn } from './local-state.ts';
+import { tell } from './print.ts';
+
+const HOST = '127.0.0.1';
+const STATUS_MS = 5000;
+/** The command may have no route to the other members, so it does not wait long for them. */
+const OTHERS_MS = 1500;
+const NO_EPMD = 'EPMD does not answer on that host. Check the firewall and the process that owns the EPMD port.';
+
+export interface Asking {
+  readonly node: LocalNode;
+  /** The node that answers. */
+  readonly name: string;
+  /** The directory in which the node was found, unless it is the user's default. */
+  readonly dataDir: string | undefined;
+  stop(): Promise<void>;
+}
+
+/** Rejects with `usage` in Postgres or Redis mode, `state` without a cookie, `wrongCookie`, `unreachable`. */
+export async function startAsking(asked: AskedNode): Promise<Asking> {
+  refuseExternalModes(asked);
+  const dataDir = await directoryToAsk(asked);
+  // This is lazy, because a user without a home directory can still pass the name and the cookie.
+  const localDirectory = (): string => dataDirectory(dataDir);
+  const cookie = givenCookie(asked) ?? (await readCookieIn(localDirectory()));
+  const names = await namesToAsk(asked, dataDir);
+  if (cookie === null) {
+    if (names.length === 0) throw unreachable(names);
+    const remedy = "Pass the cluster's cookie with QUORATE_COOKIE or --cookie-file, or its directory with --data-dir.";
+    throw new CommandError(
+      'state',
+      `Cannot connect to ${names.join(', ')}: no cookie in ${localDirectory()}. ${remedy}`,
+    );
+  }
+  const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
+  let hint: string | undefined;
+  let atPort = names;
+  const resolve: ResolveNode = async (name) => {
+    const inName = addressInName(name);
+    if (inName !== null) return inName;
+    // Members on other hosts probably use the same port. Members on the same host cannot.
+    const isBeside = !atPort.includes(name) && atPort.some((one) => hostOf(one) === hostOf(name));
+    if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
+    const found = await directory.lookup(nameAtom(name));
+    if (typeof found !== 'string') return found;
+    if (isHeldUp(found)) hint = NO_EPMD;
+    return null;
+  };
+  const node = await LocalNode.start({
+    name: ownName(),
+    cookie,
+    hidden: true,
+    ...tlsOf(process.env),
+    resolve,
+    logger: false,
+    threads: 0,
+  });
+  const stop = async (): Promise<void> => {
+    await node.stop();
+    await directory.close();
+  };
+  try {
+    const name = await findAnswering(node, names, () => hint);
+    atPort = [name];
+    return { node, name, dataDir, stop };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+/** The command would otherwise look for a local cluster, whose locks do not exclude those of the application. */
+function refuseExternalModes({ name, peers, dataDir }: AskedNode): void {
+  if ((name ?? peers ?? dataDir) !== undefined) return;
+  const variable = ['QUORATE_POSTGRES', 'QUORATE_REDIS'].find((key) => readVariable(key, process.env) !== null);
+  if (variable === undefined) return;
+  const remedy = 'For the dashboard, call quorate.observe() in the application.';
+  throw new CommandError(
+    'usage',
+    `${variable} is set, but this command does not support Postgres or Redis mode. ${remedy}`,
+  );
+}
+
+/** A named directory never falls back to the default one, whose nodes may belong to another cluster. */
+async function directoryToAsk({ name, dataDir }: AskedNode): Promise<string | undefined> {
+  const named = dataDir ?? readVariable('QUORATE_DATA_DIR', process.env);
+  if (named !== null) return named;
+  // Only a name that contains a port can be that of a process in local mode.
+  return name === undefined || addressInName(name) !== null ? findApplicationDirectory() : undefined;
+}
+
+async function namesToAsk(asked: AskedNode, directory: string | undefined): Promise<string[]> {
+  const named = await namedNodes(asked);
+  if (named !== null) return named;
+  const names = await nodesIn(dataDirectory(directory));
+  const fromVariable = asked.dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
+  if (fromVariable === null || names.length > 0) return names;
+  throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
+}
+
+/** The nodes that the arguments name, or else the environment. */
+async function namedNodes({ name, peers, port, dataDir }: AskedNode): Promise<string[] | null> {
+  const variable = (key: string): string | null =>
+    (name ?? peers ?? dataDir) === undefined ? readVariable(key, process.env) : null;
+  const named = name ?? variable('QUORATE_NAME');
+  if (named !== null) return [peerName(named) ?? named];
+  const text = variable('QUORATE_PEERS');
+  if (peers === undefined && text === null) return null;
+  const found = readPeers({ peers: peers ?? peersOf(text ?? ''), listen: { port: port ?? 0 } });
+  if (typeof found !== 'function') return [...found];
+  try {
+    return [...(await found())];
+  } catch (error) {
+    throw new CommandError('unreachable', `The lookup of peers failed: ${(error as Error).message}`, error);
+  }
+}
+
+/** The name appears in the list of lock holders, so it includes the host and the pid. */
+function ownName(): string {
+  const host = hostname()
+    .replaceAll(/[^\w-]+/g, '-')
+    .slice(0, 60);
+  return `quorate-${host}-${process.pid}-${randomId(realEnv, 3)}@${HOST}`;
+}
+
+/** The first node that accepts a connection. */
+async function findAnswering(
+  node: LocalNode,
+  names: readonly string[],
+  hint: () => string | undefined,
+): Promise<string> {
+  const strangers: string[] = [];
+  let trouble: string | undefined;
+  node.on('refused', ({ message }) => (trouble = message));
+  node.on('unreachable', (name, reason) => {
+    if (reason === 'closed' || reason === 'reset')
+      trouble ??= `${name} closes the connection. If it uses TLS, set QUORATE_TLS_CERT, _KEY and _CA here too.`;
+    if (reason === 'setup_timeout')
+      trouble ??= `${name} does not answer on its port. Check that it is not paused, and its firewall.`;
+    if (reason === 'bad_cookie') strangers.push(name);
+  });
+  // An impostor with the name of a stopped node must not get a cookie digest that an Erlang node would accept.
+  await node.scheduler.outside.reserveNames(names.map(nameAtom));
+  for (const name of names) if (await node.connect(name)) return name;
+  if (strangers.length === 0) throw unreachable(names, trouble ?? hint());
+  const remedy = "Pass the cluster's cookie with QUORATE_COOKIE, --cookie-file or --data-dir.";
+  throw new CommandError('wrongCookie', `Found another cookie at ${strangers.join(', ')}. ${remedy}`);
+}
+
+function unreachable(
+  names: readonly string[],
+  remedy = 'Start a node, or select one with --name or --data-dir. A node without EPMD also needs --port.',
+): CommandError {
+  const tried = names.length === 0 ? 'the data directory names none' : `tried ${names.join(', ')}`;
+  return new CommandError('unreachable', `No running node answers (${tried}). ${remedy}`);
+}
+
+export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
+  return calling(name, () =>
+    runProcess(node.scheduler, (self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs })),
+  );
+}
+
+/** A node knows only its own connections, so the other members are asked about theirs. */
+export async function findPartitions(asking: Asking, status: ClusterStatus): Promise<string[]> {
+  const others = membersIn(status.configuration, 'voting', 'catching_up', 'failed').filter(
+    (one) => one !== status.node,
+  );
+  if (others.length < 2) return [];
+  await asking.node.scheduler.outside.reserveNames([asking.name, ...others].map(nameAtom));
+  const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, OTHERS_MS).catch(() => null)));
+  const missed = seen.map((there) => membersIn(there?.configuration ?? null, 'missing'));
+  return others.flatMap((name, i) => {
+    // Both ends report a broken connection, and it is listed once.
+    const far = others.filter((other, j) => missed[i]?.includes(other) && (i < j || !missed[j]?.includes(name)));
+    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}. Check the network.`;
+  });
+}
+
+/** Resolves when it is done. Rejects with `refused`. */
+export async function demand({ node, name }: Asking, request: ClusterRequest, timeoutMs: number): Promise<void> {
+  const call = { kind: 'request', request, timeoutMs } as const;
+  const answer = await calling(
+    name,
+    () =>
+      runProcess(node.scheduler, (self) =>
+        ClusterServer.call(serverAt(name), call, { self, timeoutMs: timeoutMs + STATUS_MS }),
+      ),
+    '. The members may still complete the change. See quorate status.',
+  );
+  if (answer !== null) throw new CommandError('refused', answer.message);
+}
+
+async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Promise<T> {
+  try {
+    return await ask();
+  } catch (error) {
+    if (!(error instanceof CallError || error instanceof QuorateError)) throw error;
+    const what = hasGone(error) ? 'has stopped or is partitioned' : 'runs, but its cluster service does not answer';
+    throw new CommandError('unreachable', `${name} ${what}: ${error.message}${outcome}`, error);
+  }
+}
+
+const hasGone = (error: unknown): boolean => hasCode(error, 'exit') || hasCode(error, 'noconnection');
+
+/**
+ * Runs idempotent work. The operator may have to stop the very node that was asked, so the other members are then
+ * asked in turn.
+ */
+export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Promise<T>): Promise<T> {
+  const others = (await statusAt(first)).members.filter((name) => name !== first.name);
+  await first.node.scheduler.outside.reserveNames([first.name, ...others].map(nameAtom));
+  let { name } = first;
+  for (const next of others) {
+    try {
+      return await work({ ...first, name });
+    } catch (error) {
+      const { cause } = error as Error;
+      if (!hasGone(cause) && !hasCode(cause, 'noproc')) throw error;
+      tell(`${name} no longer answers. Continuing at ${next}.`);
+      name = next;
+    }
+  }
+  return work({ ...first, name });
+}
+
+function serverAt(name: string): TupleOf<readonly [Atom, Atom]> {
+  return tuple2(CLUSTER, nameAtom(name));
+}

@@ -1,0 +1,50 @@
+/** The cookie of a command. It is best passed in a file or the environment, because all users can read arguments. */
+import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
+import { showFileError, showPath } from '../../../runtime/internal.ts';
+import { readVariable } from '../../node/settings.ts';
+import { CommandError } from './exit-codes.ts';
+
+interface GivenCookie {
+  readonly cookie: string | undefined;
+  readonly cookieFile: string | undefined;
+}
+
+/** Of the arguments, else of the environment, as the library reads it; null: none is given. */
+export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv = process.env): string | null {
+  if (given.cookie !== undefined) return given.cookie;
+  if (given.cookieFile !== undefined) return readGivenFile(given.cookieFile);
+  try {
+    return readVariable('QUORATE_COOKIE', environment);
+  } catch (error) {
+    const isOfFile = (environment['QUORATE_COOKIE'] ?? '') === '';
+    throw isOfFile ? new CommandError('state', (error as Error).message, error) : error;
+  }
+}
+
+/** The file may be a pipe, a link or readable by others, as mounted secrets are. It must not be writable by others. */
+function readGivenFile(file: string): string {
+  let text: string;
+  try {
+    const handle = openSync(file, 'r');
+    try {
+      if (process.platform !== 'win32' && (fstatSync(handle).mode & 0o022) !== 0)
+        throw new CommandError('state', `others than its owner can write ${file}: chmod go-w it`);
+      text = readFileSync(handle, 'utf8').trim();
+    } finally {
+      closeSync(handle);
+    }
+  } catch (error) {
+    if (error instanceof CommandError) throw error;
+    throw new CommandError(
+      'state',
+      `cannot read the cookie in ${showPath(file)} (${showFileError(error, file)}): give another file by --cookie-file`,
+      error,
+    );
+  }
+  // A power loss can leave a file of zeros.
+  if (/[^\0]/.test(text)) return text;
+  throw new CommandError(
+    'state',
+    `${file} holds no cookie: write that of the cluster there, or give another file by --cookie-file`,
+  );
+}

@@ -1,0 +1,84 @@
+/**
+ * How the command ends. Every foreseeable failure has an exit code of its own and one line that says what was found and
+ * what to do; anything else is a bug and shows its stack.
+ */
+import { QuorateError } from '../../../runtime/index.ts';
+import { tell } from './print.ts';
+
+export const EXIT_CODES = {
+  ok: { code: 0, meaning: 'all went well' },
+  failed: { code: 1, meaning: 'a step of the tour did not hold, given code threw, or output was lost' },
+  usage: { code: 2, meaning: 'wrong arguments' },
+  portInUse: { code: 3, meaning: 'a port is in use by another program' },
+  nameTaken: { code: 4, meaning: 'the node is already running' },
+  wrongCookie: { code: 5, meaning: 'the other nodes have another cookie' },
+  state: { code: 6, meaning: 'the data directory, the cookie file or the backup file cannot be used' },
+  unreachable: { code: 7, meaning: 'no running node answers, or no quorum' },
+  refused: { code: 8, meaning: 'the cluster refused what was asked for, or it was not done in time' },
+  bug: { code: 70, meaning: 'a bug: please report the stack' },
+  systemLimit: { code: 71, meaning: 'the system gives no more files or threads, or EPMD no more names' },
+  notFree: { code: 75, meaning: 'the lock was not free, or not in time' },
+  interrupted: { code: 130, meaning: 'the tour, given code, a backup or a restore was interrupted; by SIGTERM: 143' },
+} as const;
+
+export type ExitName = keyof typeof EXIT_CODES;
+
+/** Which exit belongs to an error of the library or the system, in whatever command. */
+const EXITS: Readonly<Record<string, ExitName>> = {
+  badarg: 'usage',
+  bad_address: 'usage',
+  listen_failed: 'usage',
+  bad_certificate: 'usage',
+  name_taken: 'nameTaken',
+  state_in_use: 'nameTaken',
+  port_in_use: 'portInUse',
+  port_forbidden: 'portInUse',
+  epmd_unreachable: 'portInUse',
+  state_damaged: 'state',
+  state_foreign: 'state',
+  state_unusable: 'state',
+  backup_unusable: 'state',
+  backup_refused: 'refused',
+  restore_refused: 'refused',
+  system_limit: 'systemLimit',
+  EMFILE: 'systemLimit',
+  ENFILE: 'systemLimit',
+};
+
+export function exitOf(thrown: unknown): ExitName | undefined {
+  return EXITS[String((thrown as NodeJS.ErrnoException | null)?.code)];
+}
+
+/** A failure of the command that one line explains. `code` is the name of its exit code. */
+export class CommandError extends QuorateError {
+  readonly exit: ExitName;
+
+  constructor(exit: ExitName, message: string, cause?: unknown) {
+    super(exit, message, cause === undefined ? {} : { cause });
+    this.name = 'CommandError';
+    this.exit = exit;
+  }
+}
+
+/** Does the work of a command; what it throws is told on stderr, and becomes its exit code. */
+export async function endWith(work: () => number | Promise<number>): Promise<number> {
+  try {
+    return await work();
+  } catch (thrown) {
+    const error = foreseen(thrown);
+    const isForeseen = error instanceof CommandError && error.exit !== 'bug';
+    tell(isForeseen ? error.message : describeBug(error));
+    return isForeseen ? EXIT_CODES[error.exit].code : EXIT_CODES.bug.code;
+  }
+}
+
+function foreseen(thrown: unknown): unknown {
+  // Node starts no thread there
+  if (thrown instanceof Error && thrown.message.includes('uv_cwd'))
+    return new CommandError('usage', 'The working directory has been removed. Change to another one.');
+  const exit = exitOf(thrown);
+  return exit === undefined ? thrown : new CommandError(exit, (thrown as Error).message);
+}
+
+const describeBug = (error: unknown): string =>
+  error instanceof Error ? (error.stack ?? error.message) : String(error);

@@ -1,0 +1,109 @@
+/**
+ * A command that uses locks joins the cluster as a guest: a non-voting node that never becomes a voter. It talks to
+ * all members, so its locks do not depend on the node that it contacted first.
+ */
+import { hasCode, type LocalNode, type Self } from '../../../runtime/index.ts';
+import { hasLocks, startClusterRoot, stopClusterRoot } from '../../node/cluster-tree.ts';
+import type { BucketSpec } from '../../node/cluster-tree.ts';
+import { realEnv, runProcess, sleep } from '../../../runtime/internal.ts';
+import type { ClusterStatus } from '../../membership/status.ts';
+import { LEASE_MS_DEFAULT } from '../../coordination/leases/times.ts';
+import { LOCK_BUCKET } from '../../coordination/service/messages.ts';
+import { drainLocks } from '../../node/coordination.ts';
+import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
+import { castTo, CLUSTER } from '../../common/cast.ts';
+import { pause } from '../../common/waiting.ts';
+import { followHolder } from '../../storage/directory-lock.ts';
+import { startAsking, statusAt, type Asking } from './asking.ts';
+import { CommandError } from './exit-codes.ts';
+import type { AskedNode } from './commands.ts';
+
+/** The minimum time that the command waits for a quorum. */
+const QUORUM_MS = 5000;
+const POLL_MS = 200;
+
+export interface Guest {
+  readonly node: LocalNode;
+  /** The node that it contacted first. In local mode, the current voter. */
+  readonly by: () => string;
+  /** Releases its lease and leaves the cluster. */
+  stop(): Promise<void>;
+}
+
+/**
+ * `bucketsOf` selects the buckets that the guest runs, by default only that of the locks. Rejects as `startAsking`
+ * does, and with `unreachable` if there is no quorum or the cluster runs without locks.
+ */
+export async function startGuest(
+  asked: AskedNode & { readonly quorumMs?: number; readonly leaseMs?: number },
+  bucketsOf: (asking: Asking) => Promise<readonly BucketSpec[]> = async () => [{ bucket: LOCK_BUCKET }],
+): Promise<Guest> {
+  const asking = await startAsking(asked);
+  const { node } = asking;
+  try {
+    const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
+    const { clusterSize, members, isLocal = false } = await waitForBootstrap(asking, quorumMs);
+    const options = {
+      clusterSize,
+      initialMembers: [],
+      join: members,
+      dataDir: null,
+      mayBootstrap: false,
+      replaceAfterMs: Infinity,
+      takesAnySize: true,
+      isLocal,
+    };
+    const buckets = await bucketsOf(asking);
+    // The exit of a guest must not expire its lease. The child of `quorate lock` may still be running, and so may the
+    // former holder of a lock that the guest has taken away.
+    const settings = { leaseMs: asked.leaseMs ?? LEASE_MS_DEFAULT, leavesChildren: true };
+    const tree = { options, storage: 'memory' as const, buckets, ...settings };
+    const root = await startClusterRoot(node, tree);
+    let by = asking.name;
+    const { dataDir } = asking;
+    if (isLocal && dataDir !== undefined) node.spawn((self) => followVoter(self, dataDir, (name) => (by = name)));
+    if (hasLocks(tree)) await waitForLocks(node, quorumMs);
+    return {
+      node,
+      by: () => by,
+      async stop() {
+        if (hasLocks(tree)) await drainLocks(node.scheduler);
+        await runProcess(node.scheduler, (self) => stopClusterRoot(self, root));
+        await asking.stop();
+      },
+    };
+  } catch (error) {
+    await asking.stop();
+    throw error;
+  }
+}
+
+/** A restarted application has only new names, and no node that could tell the guest about them. */
+async function followVoter(self: Self, dataDir: string, onVoter: (name: string) => void): Promise<void> {
+  const tell = (name: string): void => {
+    castTo(self, CLUSTER, { kind: 'discovered', names: [name], failure: null });
+    onVoter(name);
+  };
+  while (!self.signal.aborted) {
+    await followHolder(dataDir, tell, self.signal).catch(() => undefined);
+    await pause(realEnv, POLL_MS, self.signal);
+  }
+}
+
+/** In a first deployment, the command may start before the nodes have bootstrapped the cluster. */
+async function waitForBootstrap(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
+  for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, POLL_MS)) {
+    const status = await statusAt(asking);
+    if (status.members.length > 0) return status;
+    if (realEnv.now() >= until) throw new CommandError('unreachable', status.waits.join('; '));
+  }
+}
+
+async function waitForLocks(node: LocalNode, timeoutMs: number): Promise<void> {
+  try {
+    await runProcess(node.scheduler, () => waitForBucket(LOCK_BUCKET, { timeoutMs }));
+  } catch (error) {
+    if (!hasCode(error, 'timeout')) throw error;
+    throw new CommandError('unreachable', (error as Error).message, error);
+  }
+}

@@ -1,0 +1,113 @@
+/** `quorate locks` and `quorate singletons` list the holders and waiters, and take a lock away with `--release`. */
+import { hasCode } from '../../../runtime/index.ts';
+import { describeValue, realEnv, sleep } from '../../../runtime/internal.ts';
+import { LEASE_MS_DEFAULT } from '../../coordination/leases/times.ts';
+import { listLocks, takeAway, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
+import { StoreError } from '../../errors.ts';
+import type { ListCommand } from './commands.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import { startGuest } from './guest.ts';
+import { printJson, printLines, tell } from './print.ts';
+
+interface Row extends LockStatus {
+  /** The key as a user types it. A string has quotes only if it looks like another kind of value. */
+  readonly name: string;
+}
+
+const KINDS = { locks: 'lock', singletons: 'singleton' } as const;
+
+export async function runListCommand(command: ListCommand): Promise<number> {
+  if (command.release !== undefined) await release(command, LEASE_MS_DEFAULT);
+  else
+    await withRows(command, LEASE_MS_DEFAULT, (rows) =>
+      command.json ? printJson(rows.map(plainRow)) : printLines(rows.flatMap(describeRow)),
+    );
+  return EXIT_CODES.ok.code;
+}
+
+async function withRows<T>(command: ListCommand, leaseMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
+  const guest = await startGuest({ ...command, leaseMs });
+  try {
+    const locks = await listLocks(KINDS[command.command]);
+    return await use(locks.map((lock) => ({ ...lock, name: nameOf(lock.key) })));
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    throw new CommandError('unreachable', error.message, error);
+  } finally {
+    await guest.stop();
+  }
+}
+
+function nameOf(key: unknown): string {
+  if (typeof key !== 'string') return describeValue(key);
+  return /^[[{"]|^(-?\d+(\.\d+)?|true|false|null|undefined)$/.test(key) ? JSON.stringify(key) : key;
+}
+
+/**
+ * The guest needs a lease at least as long as the holder's, and joins again if its own is shorter. Then the holder has
+ * its full time to stop even if this command is killed.
+ */
+async function release(command: ListCommand, leaseMs: number, seen?: Row): Promise<void> {
+  const row = await withRows(command, leaseMs, async (rows) => {
+    const found = rowToRelease(command, rows);
+    if (seen?.holders.some(({ token }) => found.holders.some((holder) => holder.token === token)) === false)
+      throw new CommandError('refused', `${found.name} was released meanwhile, and ${holdersIn(found)} holds it now`);
+    if (longestLeaseIn(found) <= leaseMs) await releaseRow(command, found);
+    return found;
+  });
+  if (longestLeaseIn(row) > leaseMs) await release(command, longestLeaseIn(row), row);
+}
+
+const longestLeaseIn = ({ holders }: Row): number => Math.max(...holders.map(({ leaseMs }) => leaseMs));
+const holdersIn = ({ holders }: Row): string => holders.map(({ node }) => node).join(', ');
+
+function rowToRelease({ release: name, isForced }: ListCommand, rows: readonly Row[]): Row {
+  const held = rows.filter(({ holders }) => holders.length > 0);
+  const row = held.find((one) => one.name === name) ?? held.find((one) => one.name === nameOf(name));
+  if (row === undefined) throw new CommandError('refused', `${name} is not held`);
+  if (isForced) return row;
+  throw new CommandError('refused', `${holdersIn(row)} holds ${name}. Add --force to interrupt its work.`);
+}
+
+async function releaseRow({ command, release: name, json }: ListCommand, row: Row): Promise<void> {
+  const [holders, keptMs] = [holdersIn(row), longestLeaseIn(row)];
+  let untilMs = Infinity;
+  await takeAway(KINDS[command], row.key, keptMs, () => {
+    untilMs = realEnv.now() + keptMs;
+    tell(`keeping ${name} for ${keptMs / 1000} s, so that ${holders} has time to stop`);
+  }).catch((error: unknown) => {
+    if (!hasCode(error, 'lock_lost')) throw error;
+    tell(`${name} could not be kept: its next holder may begin before ${holders} has stopped`);
+    // Stopping the guest now would release the lock early.
+    return sleep(realEnv, Math.max(0, Math.min(keptMs, untilMs - realEnv.now())));
+  });
+  if (json) printJson(plainRow(row));
+  else printLines([`${name} was taken away from ${holders}`]);
+}
+
+function describeRow({ name, holders, waiters }: Row): string[] {
+  const describe = ({ node, sinceMs, permits }: LockRequestStatus): string => {
+    const among = permits === 1 ? '' : permits === null ? ', shared' : `, one of ${permits}`;
+    return `${node} since ${timeOf(sinceMs)}${among}`;
+  };
+  return [
+    name,
+    ...holders.map((one) => `  held by ${describe(one)}, token ${one.token ?? ''}`),
+    ...waiters.map((one) => `  waiting: ${describe(one)}`),
+  ];
+}
+
+function plainRow({ name, holders, waiters }: Row): object {
+  const plain = ({ node, pid, token, sinceMs, permits }: LockRequestStatus): object => ({
+    node,
+    pid: pid.toString(),
+    since: timeOf(sinceMs),
+    permits,
+    ...(token === null ? {} : { token }),
+  });
+  return { name, holders: holders.map(plain), waiters: waiters.map(plain) };
+}
+
+function timeOf(ms: number): string {
+  return new Date(ms).toISOString();
+}

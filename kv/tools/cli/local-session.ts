@@ -1,0 +1,206 @@
+/**
+ * A node of this machine for the command: the store with its cluster, found by name through the port mapper, and a
+ * process in which typed code runs.
+ */
+import { join } from 'node:path';
+import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport } from '../../../runtime/internal.ts';
+import * as runtime from '../../../runtime/index.ts';
+import { hasCode, type LocalNode } from '../../../runtime/index.ts';
+import * as erlang from '../../../runtime/erlang/index.ts';
+import * as supervisors from '../../../supervisors/index.ts';
+import * as store from '../../index.ts';
+import { checkClusterOptions } from '../../membership/options.ts';
+import { isDiscovery } from '../../node/discovery.ts';
+import { possibleNames } from '../../node/modes/peers.ts';
+import { startQuorate } from '../../node/quorate.ts';
+import type { Quorate } from '../../node/quorate.ts';
+import { PaxosRoles } from '../../store/roles/index.ts';
+import { CommandError, exitOf } from './exit-codes.ts';
+import { ensureCookie } from '../../storage/cookie-file.ts';
+import { givenCookie } from './cookie.ts';
+import { nodeDirectory, openDataDirectory, dataDirectory } from './local-state.ts';
+import { createHelp } from './help.ts';
+import { createInspection } from './inspect.ts';
+import type { NodeCommand } from './commands.ts';
+import type { Session, SessionEvents } from './session.ts';
+import { ShellProcess } from './shell-process.ts';
+import { NODE_LOG, type Log } from '../../node/log-messages.ts';
+
+const HOST = '127.0.0.1';
+const NUMBER_MAX = 999;
+/** How long a start waits to learn whether the others take its cookie. */
+const PROBE_MS = 2_000;
+
+/** Of programs: here their options are always given. */
+const UNREAD = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
+
+export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
+  const directory = dataDirectory(command.dataDir);
+  await openDataDirectory(directory);
+  const cookie = givenCookie(command) ?? (await ensureCookie(directory));
+  const quorate = await startFirstFree(command, directory, cookie, events);
+  try {
+    await refuseOtherCookies(quorate.node, initialMembersOf(command, quorate));
+    return await openSession(quorate, events, join(directory, 'repl-history'));
+  } catch (error) {
+    await quorate.stop();
+    throw error;
+  }
+}
+
+async function openSession(quorate: Quorate, events: SessionEvents, historyFile: string): Promise<Session> {
+  const name = quorate.node.name;
+  const log: Log = (event) => events.onLog(...logLine(NODE_LOG, name, event));
+  const variables = UNREAD.filter((variable) => process.env[variable] || process.env[`${variable}_FILE`]);
+  if (variables.length > 0) log({ code: 'variables_ignored', variables });
+  const shell = new ShellProcess(quorate.node, (reason) => log({ code: 'shell_restarted', reason }));
+  await shell.start();
+  const { put, get, pid, keys } = store.PaxosKV;
+  const bindings = {
+    ...runtime,
+    ...erlang,
+    ...supervisors,
+    ...store,
+    PaxosRoles,
+    put,
+    get,
+    pid,
+    keys,
+    quorate,
+    ...createInspection(quorate.node),
+  };
+  return {
+    name,
+    historyFile,
+    bindings: { ...bindings, help: createHelp(bindings) },
+    runInside: (fn) => shell.runInside(fn),
+    async waitForQuorum(timeoutMs) {
+      if (timeoutMs === 0) return quorate.status?.hasQuorum === true;
+      try {
+        await quorate.ready({ timeoutMs });
+        return true;
+      } catch (error) {
+        if (!hasCode(error, 'timeout')) throw error;
+        log({ code: 'ready_timed_out', detail: (error as Error).message });
+        return false;
+      }
+    },
+    ready: () => quorate.ready(),
+    async stop() {
+      shell.stop();
+      await quorate.stop();
+    },
+  };
+}
+
+/** How often a newcomer asks again when its attempt and the other's met. */
+const PROBES_MAX = 3;
+const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent', ...BLOCKED_HERE];
+
+/**
+ * A newcomer whose cookie none of the others takes gives up. Only a newcomer, and only by those whom it has dialled: no
+ * node must stop because somebody with a wrong cookie has come along, under whatever name.
+ */
+async function refuseOtherCookies(node: LocalNode, others: readonly string[]): Promise<void> {
+  const names = others.filter((name) => name !== node.name);
+  let strangers: string[] = [];
+  for (let round = 0; round < PROBES_MAX; round++) {
+    const reasons = await Promise.all(names.map((name) => probe(node, name)));
+    strangers = names.filter((_, i) => reasons[i] === 'bad_cookie');
+    if (strangers.length > 0 || reasons.every((reason) => reason === null || NOBODY_THERE.includes(reason))) break;
+  }
+  if (strangers.length === 0 || node.nodes().some((name) => names.includes(name))) return;
+  // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
+  if ((await node.run(() => store.Cluster.status())).cluster !== null) return;
+  const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
+  throw new CommandError(
+    'wrongCookie',
+    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,
+  );
+}
+
+/**
+ * Resolves to the reason why the dial failed, or to null if it succeeded or timed out. A failed `connect` does not end
+ * the wait, because its result can arrive from the system thread before the `unreachable` event does.
+ */
+function probe(node: LocalNode, name: string): Promise<string | null> {
+  return new Promise((resolve, reject) => {
+    const finish = (reason: string | null): void => {
+      timer.cancel();
+      node.off('unreachable', onUnreachable);
+      resolve(reason);
+    };
+    const onUnreachable = (peer: string, reason: string): void => {
+      if (peer === name) finish(reason);
+    };
+    const timer = realEnv.setTimer(PROBE_MS, () => finish(null), true);
+    node.on('unreachable', onUnreachable);
+    node.connect(name).then((isConnected) => isConnected && finish(null), reject);
+  });
+}
+
+function initialMembersOf({ peers, clusterSize }: NodeCommand, { node }: Quorate): readonly string[] {
+  return isDiscovery(peers) ? [] : checkClusterOptions(node.name, { peers, clusterSize }).initialMembers;
+}
+
+/** Starts the node under the first of its possible names that is free. */
+async function startFirstFree(
+  command: NodeCommand,
+  directory: string,
+  cookie: string,
+  events: SessionEvents,
+): Promise<Quorate> {
+  const names = await namesFor(command);
+  for (const name of names) {
+    try {
+      return await startNode(command, name, directory, cookie, events);
+    } catch (error) {
+      const isTaken = exitOf(error) === 'nameTaken' || (command.port === 0 && hasCode(error, 'port_in_use'));
+      if (!isTaken || name === names.at(-1)) throw error;
+    }
+  }
+  throw new CommandError('nameTaken', `all numbers up to ${NUMBER_MAX} are taken: stop a node`);
+}
+
+async function namesFor(command: NodeCommand): Promise<string[]> {
+  const { name, number, peers } = command;
+  if (name !== undefined || number !== 'next') return [name ?? `n${number}@${HOST}`];
+  if (peers !== undefined) return possibleNames({ peers, listen: listenOf(command) });
+  const taken = await takenNames();
+  const numbered = Array.from({ length: NUMBER_MAX }, (_, i) => `n${i + 1}`);
+  return numbered.filter((short) => !taken.has(short)).map((short) => `${short}@${HOST}`);
+}
+
+function listenOf({ listen: host, port }: NodeCommand): { host?: string; port?: number } {
+  return { ...(port === 0 ? {} : { port }), ...(host === undefined ? {} : { host }) };
+}
+
+function startNode(
+  command: NodeCommand,
+  name: string,
+  directory: string,
+  cookie: string,
+  events: SessionEvents,
+): Promise<Quorate> {
+  return startQuorate({
+    name,
+    cookie,
+    clusterSize: command.clusterSize,
+    dataDir: nodeDirectory(directory, name),
+    storage: command.storage,
+    ...(command.peers === undefined ? {} : { peers: command.peers }),
+    ...(command.hasEpmd ? {} : { epmd: false }),
+    listen: listenOf(command),
+    logger: events.onLog,
+  });
+}
+
+/** The names, without host, that the port mapper of this machine knows. */
+async function takenNames(): Promise<Set<string>> {
+  const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
+  try {
+    return new Set((await directory.names(HOST)).map(({ name }) => name));
+  } finally {
+    await directory.close();
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * `quorate lock NAME -- COMMAND...` runs a child process while it holds a lock, and exits with the child's exit code.
+ * If the lease cannot be renewed, it stops the child before another node can get the lock.
+ */
+import { hasCode, type Env } from '../../../runtime/index.ts';
+import { realEnv } from '../../../runtime/internal.ts';
+import { Deadline } from '../../coordination/leases/times.ts';
+import type { Hold } from '../../coordination/locks/hold.ts';
+import { withLock } from '../../coordination/locks/with-lock.ts';
+import { CommandError } from './exit-codes.ts';
+import { startGuest } from './guest.ts';
+import type { LockCommand } from './commands.ts';
+import { exitCodeOf, ProgramGroup } from './program-group.ts';
+import { tell } from './print.ts';
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
+/** The time between SIGTERM and SIGKILL for the processes that the child leaves behind. */
+const LEFT_BEHIND_MS = 1000;
+const REPORT_WAIT_AFTER_MS = 1000;
+/** Shares of the lease duration. A longer grace period would make a stall of half the lease stop the child. */
+const GRACE = 0.16;
+const POLL = 0.01;
+
+export async function runLockCommand(command: LockCommand): Promise<number> {
+  const work = new LockedWork(command, realEnv);
+  // Until the lock is requested, there is nothing to release.
+  let onSignal = (signal: NodeJS.Signals): void => process.exit(exitCodeOf(signal));
+  const listener = (signal: NodeJS.Signals): void => onSignal(signal);
+  for (const signal of SIGNALS) process.on(signal, listener);
+  // Ctrl-Z would suspend the renewals, but not the child.
+  process.on('SIGTSTP', () => undefined);
+  const guest = await startGuest({ ...command, quorumMs: command.waitMs ?? 0 });
+  onSignal = (signal) => work.onSignal(signal);
+  try {
+    return await work.run();
+  } finally {
+    await guest.stop();
+    for (const signal of SIGNALS) process.off(signal, listener);
+  }
+}
+
+/** Prints only on a terminal, because cron sends mail for any output. Scripts have the exit code. */
+function tellTerminal(text: string): void {
+  if (process.stderr.isTTY) tell(text);
+}
+
+class LockedWork {
+  readonly #command: LockCommand;
+  readonly #env: Env;
+  readonly #waiting: AbortController = new AbortController();
+  #interruptedBy: NodeJS.Signals = 'SIGINT';
+  #program: ProgramGroup | null = null;
+  #ended: Promise<number> | null = null;
+
+  constructor(command: LockCommand, env: Env) {
+    this.#command = command;
+    this.#env = env;
+  }
+
+  onSignal(signal: NodeJS.Signals): void {
+    if (this.#program !== null) return void this.#program.kill(signal);
+    this.#interruptedBy = signal;
+    this.#waiting.abort();
+  }
+
+  async run(): Promise<number> {
+    const { key, permits, isShared, ifAvailable, waitMs, busyCode } = this.#command;
+    const options = {
+      ifAvailable: ifAvailable || waitMs === 0,
+      signal: this.#waiting.signal,
+      ...(permits === undefined ? {} : { permits }),
+      ...(isShared ? { mode: 'shared' as const } : {}),
+      ...(waitMs === undefined || waitMs === 0 ? {} : { timeoutMs: waitMs }),
+    };
+    const waiting = this.#env.setTimer(REPORT_WAIT_AFTER_MS, () => tellTerminal(`waiting for the lock ${key}`));
+    try {
+      return await withLock(key, options, (hold: Hold | null) => {
+        waiting.cancel();
+        if (hold === null) {
+          tellTerminal(`the lock ${key} is not free`);
+          return busyCode;
+        }
+        this.#ended = this.#runUnder(hold);
+        return this.#ended;
+      });
+    } catch (error) {
+      if (hasCode(error, 'aborted')) return exitCodeOf(this.#interruptedBy);
+      const { message } = error as Error;
+      if (hasCode(error, 'timeout')) {
+        tellTerminal(message);
+        return busyCode;
+      }
+      if (this.#ended === null) throw new CommandError('unreachable', message, error);
+      return await this.#ended;
+    } finally {
+      waiting.cancel();
+    }
+  }
+
+  async #runUnder(hold: Hold): Promise<number> {
+    const program = new ProgramGroup(this.#env, this.#command.run, { QUORATE_LOCK_TOKEN: String(hold.token) });
+    this.#program = program;
+    const stopWatching = endBeforeExpiry(program, hold, this.#command.leaseMs, this.#env);
+    const code = await program.ended;
+    await program.end(LEFT_BEHIND_MS);
+    program.close();
+    // The message must wait until the child is gone: a write to a full pipe would block the thread that kills it.
+    if (stopWatching()) tell(`stopped the command, because the lock ${this.#command.key} could not be kept`);
+    return code;
+  }
+}
+
+/**
+ * Sends SIGTERM when the hold is about to run out or is lost, and SIGKILL at its deadline at the latest. Returns a
+ * function that stops watching and tells whether the child was signalled.
+ */
+export function endBeforeExpiry(
+  program: Pick<ProgramGroup, 'end'>,
+  hold: Pick<Hold, 'remainingMs' | 'signal'>,
+  leaseMs: number,
+  env: Env,
+): () => boolean {
+  const graceMs = GRACE * leaseMs;
+  // A hold that is lost reports 0, so the last deadline is kept here.
+  let deadline = new Deadline(env, hold.remainingMs());
+  let isEnding = false;
+  const end = (): void => {
+    if (!isEnding) void program.end(Math.max(0, Math.min(graceMs, deadline.remainingMs())));
+    isEnding = true;
+  };
+  const poll = (): void => {
+    deadline = new Deadline(env, hold.remainingMs());
+    if (deadline.remainingMs() <= graceMs) end();
+    else timer = env.setTimer(POLL * leaseMs, poll);
+  };
+  let timer = env.setTimer(POLL * leaseMs, poll);
+  hold.signal.addEventListener('abort', end);
+  return () => {
+    timer.cancel();
+    hold.signal.removeEventListener('abort', end);
+    return isEnding;
+  };
+}

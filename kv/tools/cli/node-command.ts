@@ -1,0 +1,164 @@
+/**
+ * `quorate node N`: starts a node, then runs the code that was given, or piped in, or typed; without any of these it
+ * serves until SIGINT or SIGTERM. Every way out stops the node.
+ */
+import { once } from 'node:events';
+import { fstatSync } from 'node:fs';
+import { PassThrough, type Readable } from 'node:stream';
+import {
+  describeValue,
+  formatLine,
+  logLine,
+  plainLines,
+  realEnv,
+  stringOf,
+  writeOrLose,
+  type LogLine,
+} from '../../../runtime/internal.ts';
+import { Evaluator, type Evaluation } from './evaluator.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import type { NodeCommand } from './commands.ts';
+import { jsonLine } from './print.ts';
+import { exitCodeOf } from './program-group.ts';
+import { describeEvaluation } from './reply.ts';
+import type { Session, SessionEvents } from './session.ts';
+import { createJsonOutput, createTextOutput, runCode, runPiped } from './shell.ts';
+import type { Evaluate } from './shell.ts';
+import { runTerminal } from './terminal.ts';
+import type { OnShow } from './terminal.ts';
+import { NODE_LOG } from '../../node/log-messages.ts';
+
+export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
+
+interface Work extends NodeCommand {
+  /** The code of the arguments, or else of the standard input. */
+  readonly given: string | Readable | null;
+}
+
+/** So long the timers and loops of given code outlast a node that a signal has stopped. */
+const LEFT_BEHIND_MS = 1000;
+
+export async function runNodeCommand(command: NodeCommand, startSession: StartSession): Promise<number> {
+  const stopping = new AbortController();
+  let show = (line: string): void => writeOrLose(`${line}\n`);
+  const print = (event: string, line: LogLine): void => {
+    const [level, text, fields] = line;
+    const time = new Date(realEnv.systemTime());
+    if (command.json)
+      writeOrLose(jsonLine({ event, time: time.toISOString(), level, ...fields, text }), process.stdout);
+    else show(formatLine(time.getTime(), line));
+  };
+  const onSignal = (signal: NodeJS.Signals): void => stopping.abort(signal);
+  process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
+  const given = givenTo(command);
+  let session: Session | null = null;
+  try {
+    // The node can still be refused for its cookie after it has logged its start, so that line waits for the session.
+    const started: LogLine[] = [];
+    session = await startSession(command, {
+      onLog: (...line) => void (line[2].code === 'node_started' ? started.push(line) : print('log', line)),
+    });
+    for (const line of started) print('started', line);
+    const node = session.name;
+    // A rolling restart waits for this line.
+    session.ready().then(
+      () => print('ready', logLine(NODE_LOG, node, { code: 'node_ready', node })),
+      () => undefined, // it was stopped before
+    );
+    return await serve({ ...command, given }, session, stopping.signal, (terminal) => (show = terminal));
+  } finally {
+    await session?.stop();
+    if (given instanceof PassThrough) process.stdin.unpipe(given).pause();
+    process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
+    if (stopping.signal.aborted) realEnv.setTimer(LEFT_BEHIND_MS, exitWhenWritten, true);
+  }
+}
+
+/** A pipe is read from the start, to know whether a signal leaves code undone. */
+function givenTo({ code, repl }: NodeCommand): Work['given'] {
+  if (code !== undefined || repl !== undefined || !hasPipedInput()) return code ?? null;
+  const input = new PassThrough().on('error', () => undefined); // its reader finds it
+  // not `pipeline`: that would close descriptor 0, and libuv aborts when it has been given that number
+  return process.stdin.on('error', (error) => input.destroy(error)).pipe(input);
+}
+
+function exitWhenWritten(): void {
+  process.stdout.write('', () => process.stderr.write('', () => process.exit()));
+}
+
+/** Resolves to the exit code. */
+async function serve(command: Work, session: Session, signal: AbortSignal, onShow: OnShow): Promise<number> {
+  const { stdin, stdout } = process;
+  const { ok, failed } = EXIT_CODES;
+  // a node that only serves has done its work; given code has not
+  let isAtWork = false;
+  const { given } = command;
+  const isUndone = (): boolean => isAtWork || typeof given === 'string' || (given?.readableLength ?? 0) > 0;
+  const aborted = (signal.aborted ? Promise.resolve() : once(signal, 'abort')).then(() =>
+    isUndone() ? exitCodeOf(signal.reason as NodeJS.Signals) : ok.code,
+  );
+  if (signal.aborted) return aborted;
+  if (command.repl ?? (command.code === undefined && stdin.isTTY && stdout.isTTY)) {
+    await runTerminal({ session, input: stdin, output: stdout, signal, onShow });
+    return ok.code;
+  }
+  if (given === null) return aborted;
+  await Promise.race([session.waitForQuorum(command.waitMs), aborted]);
+  if (signal.aborted) return aborted;
+  const ran = runGiven({ given, json: command.json }, session, signal, (is) => (isAtWork = is));
+  return Promise.race([ran.then((isWell) => (isWell ? ok : failed).code), aborted]);
+}
+
+/** True when none of it threw, nor a timer of it meanwhile. */
+async function runGiven(
+  { given, json }: { given: string | Readable; json: boolean },
+  session: Session,
+  signal: AbortSignal,
+  onWork: (isAtWork: boolean) => void,
+): Promise<boolean> {
+  const { stdout, stderr } = process;
+  let strays = 0;
+  let breakOff: (() => void) | undefined;
+  const evaluator = new Evaluator({
+    bindings: session.bindings,
+    runInside: (fn) => session.runInside(fn),
+    onStrayError: (error) => {
+      strays += 1;
+      stderr.write(`error in code that had returned: ${plainLines(stringOf(error))}\n`);
+      // a line that runs may wait for what has failed, and the next must not overtake it
+      breakOff?.();
+    },
+  });
+  const colors = !json && stdout.isTTY;
+  const evaluate: Evaluate = async (code) => {
+    signal.throwIfAborted();
+    onWork(true);
+    const evaluation = await new Promise<Evaluation>((resolve, reject) => {
+      breakOff = () =>
+        reject(new CommandError('failed', `${describeValue(code.trim())} is given up, and no further line is run`));
+      void evaluator.evaluate(code).then(resolve);
+    });
+    onWork(false);
+    return describeEvaluation(evaluation, colors);
+  };
+  const output = json ? createJsonOutput(stdout) : createTextOutput(stdout, stderr);
+  try {
+    const ran =
+      typeof given === 'string'
+        ? runCode(evaluate, given, output)
+        : runPiped(evaluate, given, { output, signal, mayBeQuoted: json });
+    return (await ran) && strays === 0;
+  } finally {
+    evaluator.close();
+  }
+}
+
+/** Whether somebody stands behind the standard input; a terminal without REPL and /dev/null are nobody. */
+function hasPipedInput(): boolean {
+  try {
+    const stat = fstatSync(0);
+    return stat.isFIFO() || stat.isFile() || stat.isSocket();
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * `quorate observe`: the observer page without a change to the program. This process becomes a guest of the cluster and
+ * serves the page until it is interrupted; it shows all nodes, and none of them has to serve anything.
+ */
+import { hasCode } from '../../../runtime/index.ts';
+import type { NodeFigures } from '../../node/dashboard/answers.ts';
+import { Collector } from '../../node/dashboard/collect.ts';
+import { serveObserver } from '../../node/dashboard/observe.ts';
+import type { BucketSpec } from '../../node/cluster-tree.ts';
+import type { Asking } from './asking.ts';
+import type { ObserveCommand } from './commands.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import { startGuest } from './guest.ts';
+
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+
+export async function runObserveCommand({ serve, mayAct, json, ...asked }: ObserveCommand): Promise<number> {
+  const isInterrupted = new Promise<void>((resolve) => {
+    for (const signal of SIGNALS) process.once(signal, () => resolve());
+  });
+  const guest = await startGuest(asked, bucketsOf);
+  try {
+    const page = await serveObserver(guest.node, guest.by, { ...serve, actions: mayAct });
+    process.stdout.write(json ? `${JSON.stringify({ url: page.url })}\n` : `${page.url}\n`);
+    process.stderr.write('quorate: open this address in a browser; Ctrl-C ends it\n');
+    await isInterrupted;
+    await page.stop();
+    return EXIT_CODES.ok.code;
+  } catch (error) {
+    if (hasCode(error, 'port_in_use')) throw new CommandError('portInUse', (error as Error).message, error);
+    if (hasCode(error, 'badarg')) throw new CommandError('usage', (error as Error).message, error);
+    throw error;
+  } finally {
+    await guest.stop();
+  }
+}
+
+/** The buckets that the observed node runs. */
+async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]> {
+  const figures = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'figures' });
+  if (figures.ok) return figures.value.buckets.map(({ bucket }) => ({ bucket }));
+  const why = {
+    stranger: 'it is starting, or runs an older version of quorate',
+    late: 'one of its threads is busy',
+    gone: 'it is gone',
+  };
+  throw new CommandError(
+    'unreachable',
+    `${name} does not say how it is: ${why[figures.silent]}; try again, or another node`,
+  );
+}

@@ -1,0 +1,409 @@
+/**
+ * The options of all commands. One table drives parsing, validation and the help text. Arguments are validated before
+ * anything is started.
+ */
+import { parseArgs } from 'node:util';
+import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/times.ts';
+import { peerName } from '../../membership/peer-names.ts';
+import { peersOf } from '../../node/settings.ts';
+import { VOTERS_MAX } from '../../paxos/quorum.ts';
+import type {
+  AskCommand,
+  AskedNode,
+  Command,
+  ListCommand,
+  LockCommand,
+  NodeCommand,
+  SchedulesCommand,
+} from './commands.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import { filled, nodeName, nodeNames, nodeOrAddress, peerList, readServe, whole } from './checks.ts';
+
+export const COMMANDS = [
+  'tour',
+  'node',
+  'lock',
+  'locks',
+  'singletons',
+  'schedules',
+  'observe',
+  'reset',
+  'status',
+  'resize',
+  'replace',
+  'force-reset',
+  'backup',
+  'restore',
+] as const;
+type CommandName = (typeof COMMANDS)[number];
+
+const LIST: readonly CommandName[] = ['locks', 'singletons'];
+const ANSWERED: readonly CommandName[] = [
+  ...LIST,
+  'schedules',
+  'observe',
+  'status',
+  'resize',
+  'replace',
+  'force-reset',
+  'backup',
+  'restore',
+];
+const ASK: readonly CommandName[] = ['lock', ...ANSWERED];
+
+export interface OptionRow {
+  readonly name: string;
+  /** The placeholder for its value in the help text. An option without it is a flag. */
+  readonly value?: string;
+  readonly help: string;
+  readonly commands: readonly CommandName[];
+  /** Returns the problem with an invalid value. */
+  readonly check?: (value: string) => string | undefined;
+}
+
+const NODE_NUMBER_MAX = 999;
+
+export const OPTIONS: readonly OptionRow[] = [
+  { name: 'repl', help: 'end in a REPL (the default on a terminal)', commands: ['tour', 'node'] },
+  { name: 'no-repl', help: 'no REPL: a node serves until it is stopped', commands: ['tour', 'node'] },
+  { name: 'eval', value: 'CODE', help: 'run CODE, print its result, stop the node', commands: ['node'] },
+  {
+    name: 'name',
+    value: 'NAME',
+    help: 'node name or HOST:PORT (default: n<number>@127.0.0.1; to ask: any local one)',
+    commands: ['node', ...ASK],
+    check: nodeOrAddress,
+  },
+  {
+    name: 'cookie',
+    value: 'TEXT',
+    help: 'shared secret of the cluster (default: made at the first start)',
+    commands: ['node', ...ASK],
+    check: (value) => (value === '' ? 'needs a text' : undefined),
+  },
+  {
+    name: 'cookie-file',
+    value: 'FILE',
+    help: 'file that holds the cookie; or set QUORATE_COOKIE, or QUORATE_COOKIE_FILE',
+    commands: ['node', ...ASK],
+    check: filled,
+  },
+  {
+    name: 'cluster-size',
+    value: 'N',
+    help: 'the number of voters (default: 3)',
+    commands: ['node'],
+    check: whole(1, VOTERS_MAX),
+  },
+  {
+    name: 'peers',
+    value: 'LIST',
+    help: 'HOST:PORT,..., dns:NAME or srv:NAME (default: n1 to n<cluster size>)',
+    commands: ['node', ...ASK],
+    check: peerList,
+  },
+  {
+    name: 'listen',
+    value: 'HOST',
+    help: 'address to listen on (default: the one in its name); 0.0.0.0: all of this machine',
+    commands: ['node'],
+    check: (value) => (/^[\w.:-]+$/.test(value) ? undefined : 'must be an address or a host, without a port'),
+  },
+  {
+    name: 'port',
+    value: 'PORT',
+    help: 'port to listen on (default: a free one); to ask: where the node listens',
+    commands: ['node', ...ASK],
+    check: whole(1, 65_535),
+  },
+  { name: 'no-epmd', help: 'all nodes listen on --port, and no other has to be open', commands: ['node'] },
+  {
+    name: 'data-dir',
+    value: 'DIR',
+    help: 'where nodes keep their keys and cluster membership',
+    commands: ['node', 'reset', ...ASK],
+    check: filled,
+  },
+  {
+    name: 'storage',
+    value: 'KIND',
+    help: 'disk (default), or memory, which loses its keys when a majority restarts',
+    commands: ['node'],
+    check: (value) => (value === 'disk' || value === 'memory' ? undefined : 'must be disk or memory'),
+  },
+  {
+    name: 'wait',
+    value: 'MS',
+    help: 'timeout of a quorum (5000), a change (60000), a lock (none)',
+    commands: ['node', 'resize', 'replace', 'lock'],
+    check: whole(0, 3_600_000),
+  },
+  { name: 'skip-stopped', help: 'leave out buckets that no node runs, instead of failing', commands: ['backup'] },
+  { name: 'if-available', help: 'do not wait for the lock', commands: ['lock'] },
+  { name: 'shared', help: 'take a shared lock, which excludes only exclusive holders', commands: ['lock'] },
+  {
+    name: 'permits',
+    value: 'N',
+    help: 'use the lock as a semaphore with N permits',
+    commands: ['lock'],
+    check: whole(1, 999_999_999),
+  },
+  {
+    name: 'lease',
+    value: 'MS',
+    help: `if this machine fails, the lock is free after this time (default: ${LEASE_MS_DEFAULT})`,
+    commands: ['lock'],
+    check: whole(LEASE_MS_MIN, 3_600_000),
+  },
+  {
+    name: 'conflict-exit-code',
+    value: 'N',
+    help: `exit code when the lock is not free (default: ${EXIT_CODES.notFree.code})`,
+    commands: ['lock'],
+    check: whole(0, 255),
+  },
+  {
+    name: 'release',
+    value: 'NAME',
+    help: 'take it away from its holder; needs --force, because it interrupts work',
+    commands: LIST,
+  },
+  { name: 'force', help: 'confirm --release, which takes as long as the lease of the holder', commands: LIST },
+  {
+    name: 'serve',
+    value: '[HOST:]PORT',
+    help: 'address of the dashboard (default: a free port on 127.0.0.1)',
+    commands: ['observe'],
+    check: (value) => (readServe(value) === null ? 'must be a port, or HOST:PORT' : undefined),
+  },
+  {
+    name: 'actions',
+    help: 'lets the dashboard stop processes, release locks, move singletons and run schedules',
+    commands: ['observe'],
+  },
+  {
+    name: 'cluster',
+    value: 'ID',
+    help: 'id of the cluster, as status shows it',
+    commands: ['force-reset'],
+  },
+  {
+    name: 'members',
+    value: 'NAMES',
+    help: 'the nodes that continue with their data, separated by commas',
+    commands: ['force-reset'],
+    check: nodeNames,
+  },
+  { name: 'json', help: 'a JSON line for each event and result', commands: ['tour', 'node', ...ANSWERED] },
+  { name: 'help', help: 'print this', commands: COMMANDS },
+  { name: 'version', help: 'print the version', commands: COMMANDS },
+];
+
+type Values = Readonly<Record<string, string | boolean | undefined>>;
+
+const refuse = (message: string): never => {
+  throw new CommandError('usage', `${message} (see --help)`);
+};
+
+function parseValues(args: readonly string[]): { values: Values; positionals: readonly string[] } {
+  const options = Object.fromEntries(
+    OPTIONS.map(({ name, value }) => [name, { type: value === undefined ? 'boolean' : 'string' } as const]),
+  );
+  try {
+    return parseArgs({ args: [...args], options, allowPositionals: true, strict: true }) as ReturnType<
+      typeof parseValues
+    >;
+  } catch (error) {
+    // The first sentence of Node's message names the argument. The rest does not apply to this command.
+    const [first = ''] = (error as Error).message.split(/(?<=')\. |\n/);
+    return refuse(first.replace(/\.$/, ''));
+  }
+}
+
+/** Rejects invalid values, and options that do not belong to the command. */
+function checkValues(command: CommandName, values: Values): void {
+  for (const { name, commands, check } of OPTIONS) {
+    const value = values[name];
+    if (value === undefined) continue;
+    if (!commands.includes(command)) refuse(`--${name} does not go with ${command}`);
+    const problem = typeof value === 'string' ? check?.(value) : undefined;
+    if (problem !== undefined) refuse(`--${name} ${problem}, not ${JSON.stringify(value)}`);
+  }
+  if (values['repl'] === true && values['no-repl'] === true) refuse('--repl and --no-repl exclude each other');
+  if (values['cookie'] !== undefined && values['cookie-file'] !== undefined)
+    refuse('--cookie and --cookie-file exclude each other');
+  if (values['repl'] === true && values['eval'] !== undefined) refuse('--repl and --eval exclude each other');
+  if (values['shared'] === true && values['permits'] !== undefined) refuse('--shared and --permits exclude each other');
+  if (values['no-epmd'] === true && values['port'] === undefined) refuse('--no-epmd needs --port, the same for all');
+  if (values['force'] === true && values['release'] === undefined) refuse('--force goes with --release');
+}
+
+const text = (values: Values, name: string): string | undefined => values[name] as string | undefined;
+
+function parseNumber(given: readonly string[]): number | 'next' {
+  if (given.length > 1) refuse(`node takes one number, not ${given.join(' ')}`);
+  const number = given[0] ?? refuse('node needs a number, or _ for the next free one');
+  if (number === '_') return 'next';
+  const problem = whole(1, NODE_NUMBER_MAX)(number);
+  return problem === undefined
+    ? Number(number)
+    : refuse(`the number of a node ${problem}, or _, not ${JSON.stringify(number)}`);
+}
+
+const parsePeers = ({ peers }: Values): AskedNode['peers'] => (typeof peers === 'string' ? peersOf(peers) : undefined);
+
+const replChoice = (values: Values): boolean | undefined =>
+  values['repl'] === true ? true : values['no-repl'] === true ? false : undefined;
+
+/** @throws `usage` */
+export function parseCommand(args: readonly string[]): Command {
+  const { values, positionals } = parseValues(args);
+  if (values['help'] === true || positionals[0] === 'help') return { command: 'help' };
+  if (values['version'] === true) return { command: 'version' };
+  const [command = 'tour', ...rest] = positionals;
+  if (!isCommand(command)) return refuse(`unknown command ${command}: there are ${COMMANDS.join(', ')}`);
+  checkValues(command, values);
+  switch (command) {
+    case 'tour':
+      refuseMore(command, rest);
+      return { command, json: values['json'] === true, repl: replChoice(values) };
+    case 'reset':
+      refuseMore(command, rest);
+      return { command, dataDir: text(values, 'data-dir') };
+    case 'status':
+    case 'resize':
+    case 'replace':
+    case 'force-reset':
+      return parseAsk(command, rest, values);
+    case 'lock':
+      return parseLock(rest, values, args);
+    case 'locks':
+    case 'singletons':
+      refuseMore(command, rest);
+      return parseList(command, values);
+    case 'schedules':
+      return { command, act: parseAct(rest), ...asking(values) };
+    case 'backup':
+    case 'restore': {
+      const [file = '', ...more] = rest;
+      if (file === '' || more.length > 0) refuse(`${command} takes one file name`);
+      return { command, file, skipsStopped: values['skip-stopped'] === true, ...asking(values) };
+    }
+    case 'observe': {
+      refuseMore(command, rest);
+      const serve = readServe(text(values, 'serve') ?? '');
+      return { command, ...asking(values), serve, mayAct: values['actions'] === true };
+    }
+    case 'node':
+      return parseNode(rest, values);
+  }
+}
+
+function isCommand(word: string): word is CommandName {
+  return (COMMANDS as readonly string[]).includes(word);
+}
+
+function refuseMore(command: CommandName, rest: readonly string[]): void {
+  if (rest.length > 0) refuse(`${command} takes no ${rest.join(' ')}`);
+}
+
+const askedNode = (values: Values): AskedNode => ({
+  port: values['port'] === undefined ? undefined : Number(values['port']),
+  name: peerName(values['name']) ?? undefined,
+  peers: parsePeers(values),
+  cookie: text(values, 'cookie'),
+  cookieFile: text(values, 'cookie-file'),
+  dataDir: text(values, 'data-dir'),
+});
+
+const asking = (values: Values): AskedNode & { readonly json: boolean } => ({
+  ...askedNode(values),
+  json: values['json'] === true,
+});
+
+function parseLock([key = '', ...run]: readonly string[], values: Values, args: readonly string[]): LockCommand {
+  // Without `--`, the options of the child would be parsed as options of quorate.
+  const isSeparate = run.length > 0 && args.indexOf('--') === args.length - run.length - 1;
+  if (key === '' || !isSeparate) refuse('lock takes a name and a command: quorate lock NAME -- COMMAND ...');
+  const [permits, wait] = [text(values, 'permits'), text(values, 'wait')];
+  return {
+    command: 'lock',
+    ...askedNode(values),
+    key,
+    run,
+    permits: permits === undefined ? undefined : Number(permits),
+    isShared: values['shared'] === true,
+    ifAvailable: values['if-available'] === true || Number(wait) === 0,
+    waitMs: wait === undefined ? undefined : Number(wait),
+    leaseMs: Number(values['lease'] ?? LEASE_MS_DEFAULT),
+    busyCode: Number(values['conflict-exit-code'] ?? EXIT_CODES.notFree.code),
+  };
+}
+
+function parseList(command: ListCommand['command'], values: Values): ListCommand {
+  const [release, isForced] = [text(values, 'release'), values['force'] === true];
+  return { command, ...asking(values), release, isForced };
+}
+
+const ACTS = ['run', 'pause', 'resume'] as const;
+
+function parseAct([act, name = '', ...more]: readonly string[]): SchedulesCommand['act'] {
+  if (act === undefined) return undefined;
+  const kind = ACTS.find((one) => one === act) ?? refuse(`schedules knows ${ACTS.join(', ')}, not ${act}`);
+  if (name === '' || more.length > 0) refuse(`schedules ${kind} takes the name of one`);
+  return { kind, name };
+}
+
+function parseAsk(command: AskCommand['command'], rest: readonly string[], values: Values): AskCommand {
+  const asked = asking(values);
+  const waitMs = Number(values['wait'] ?? 60_000);
+  const [first = '', second = '', ...more] = rest;
+  switch (command) {
+    case 'status': {
+      refuseMore(command, rest.slice(1));
+      const problem = rest.length === 0 ? undefined : nodeOrAddress(first);
+      if (problem !== undefined) refuse(`the node for status ${problem}, not ${JSON.stringify(first)}`);
+      return { command, ...asked, name: peerName(first) ?? asked.name };
+    }
+    case 'resize': {
+      const problem = whole(1, VOTERS_MAX)(first);
+      if (problem !== undefined) return refuse(`the size for resize ${problem}, not ${JSON.stringify(first)}`);
+      refuseMore(command, rest.slice(1));
+      return { command, ...asked, clusterSize: Number(first), waitMs };
+    }
+    case 'replace': {
+      if (more.length > 0 || [first, second].some((name) => nodeName(name) !== undefined))
+        return refuse('replace takes two node names, the one that leaves and the one that joins');
+      return { command, ...asked, leaving: first, joining: second, waitMs };
+    }
+    case 'force-reset': {
+      refuseMore(command, rest);
+      const cluster =
+        text(values, 'cluster') ?? refuse('force-reset needs the id of the cluster: --cluster, as status shows it');
+      const members = text(values, 'members') ?? refuse('force-reset needs the nodes that go on: --members');
+      return { command, ...asked, cluster, members: members.split(',') };
+    }
+  }
+}
+
+function parseNode(rest: readonly string[], values: Values): NodeCommand {
+  if (rest[0] === '_' && values['name'] !== undefined) refuse('_ looks for a free name: with --name give a number');
+  return {
+    command: 'node',
+    number: rest.length === 0 && values['peers'] !== undefined ? 'next' : parseNumber(rest),
+    repl: replChoice(values),
+    code: text(values, 'eval'),
+    name: peerName(values['name']) ?? undefined,
+    cookie: text(values, 'cookie'),
+    cookieFile: text(values, 'cookie-file'),
+    clusterSize: Number(values['cluster-size'] ?? 3),
+    peers: parsePeers(values),
+    listen: text(values, 'listen'),
+    port: Number(values['port'] ?? 0),
+    hasEpmd: values['no-epmd'] !== true,
+    dataDir: text(values, 'data-dir'),
+    storage: values['storage'] === 'memory' ? 'memory' : 'disk',
+    waitMs: Number(values['wait'] ?? 5000),
+    json: values['json'] === true,
+  };
+}

@@ -1,0 +1,50 @@
+/**
+ * Elects one instance for each tick of a job that another library schedules. `once` would keep a result for every tick
+ * permanently, so each job has one register that lists its most recent claims instead.
+ */
+import { runningScheduler } from '../../../runtime/internal.ts';
+import { KEEP, registerKey, type Versioned } from '../../backends/registers.ts';
+import { coordinationError } from '../../coordination/error-messages.ts';
+import { retryUntilAvailable } from '../../coordination/retry.ts';
+import { registersAt } from '../../coordination/service/remote-registers.ts';
+import { randomId } from '../../common/random-id.ts';
+import { refuseNoNode } from '../../common/scheduler.ts';
+
+type Claim = readonly [tickMs: number, claimant: string];
+
+/** Claims arrive out of order when they have waited for a quorum, so the latest tick alone would not be enough. */
+const CLAIMS_MAX = 32;
+
+/**
+ * Resolves to true for at most one caller in the cluster. Rejects with `timeout` if the backend is unavailable for
+ * `timeoutMs`, and with `no_node` or `stopped` if no node is running.
+ */
+export async function claimTick(job: string, tickMs: number, timeoutMs: number): Promise<boolean> {
+  const key = registerKey('claimTick', '$cron', 'claims', job);
+  const at = runningScheduler() ?? (await refuseNoNode());
+  // If the reply to a change is lost, the next attempt recognizes its own claim by this id.
+  const id = randomId(at.env, 8);
+  const deadline = new AbortController();
+  const timer = at.env.setTimer(timeoutMs, () => deadline.abort());
+  try {
+    const { current } = await retryUntilAvailable(at, deadline.signal, () =>
+      registersAt(at).change(key, (stored) => addClaim(claimsIn(stored), [tickMs, id])),
+    );
+    return claimsIn(current).some(([, claimant]) => claimant === id);
+  } catch (error) {
+    if (!deadline.signal.aborted) throw error;
+    throw coordinationError('tick_claim_timed_out', 'unknown', { name: job, timeoutMs });
+  } finally {
+    timer.cancel();
+  }
+}
+
+function claimsIn(stored: Versioned | null): readonly Claim[] {
+  return (stored?.value ?? []) as readonly Claim[];
+}
+
+/** A tick that is older than all claims of a full list may have run already, and drops out again immediately. */
+function addClaim(claims: readonly Claim[], claim: Claim): readonly Claim[] | typeof KEEP {
+  if (claims.some(([tickMs]) => tickMs === claim[0])) return KEEP;
+  return [...claims, claim].sort(([a], [b]) => a - b).slice(-CLAIMS_MAX);
+}

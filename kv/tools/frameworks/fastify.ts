@@ -1,0 +1,31 @@
+/** `quorate/fastify`: a plugin that ties a node to the lifecycle of a Fastify application. */
+import type {} from 'fastify';
+import type { QuorateOptions } from '../../node/quorate-options.ts';
+import { startQuorate, type Quorate } from '../../node/quorate.ts';
+
+// The compiler ignores this in a project without Fastify.
+declare module 'fastify' {
+  interface FastifyInstance {
+    readonly quorate: Quorate;
+  }
+}
+
+/** The part of a `FastifyInstance` that the plugin uses. */
+export interface FastifyApp {
+  decorate(name: string, value: unknown): unknown;
+  addHook(name: 'onClose', hook: () => Promise<void>): unknown;
+}
+
+/**
+ * Starts a node with the options of `startQuorate` and provides it as `app.quorate`. `app.close()` shuts the node down
+ * after the open requests have been answered.
+ */
+export const fastifyQuorate: (app: FastifyApp, options: QuorateOptions) => Promise<void> = Object.assign(
+  async (app: FastifyApp, options: QuorateOptions) => {
+    const quorate = await startQuorate(options);
+    app.addHook('onClose', () => quorate.stop());
+    app.decorate('quorate', quorate);
+  },
+  // Without `skip-override`, Fastify would show the decoration only to the plugin itself.
+  { [Symbol.for('skip-override')]: true, [Symbol.for('plugin-meta')]: { name: 'quorate' } },
+);

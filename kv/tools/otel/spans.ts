@@ -1,0 +1,264 @@
+/**
+ * Spans for what is asked of processes and of the store, with the API of OpenTelemetry that the application has. Names
+ * and attributes are those of its conventions for calls, messages and databases, as far as they fit.
+ *
+ * A span is made only inside of another one: what nobody asked for in a trace costs none. What the store does for an
+ * operation, its own messages among them, is within that operation's span and has none.
+ */
+import {
+  describeValue,
+  follower,
+  innerOf,
+  isCast,
+  isCleanExit,
+  setFollower,
+  type Follower,
+  type Step,
+} from '../../../runtime/internal.ts';
+import { isAtom, isTagged, isTuple, ProcessExit, type Self } from '../../../runtime/index.ts';
+import { GEN_CALL } from '../../../supervisors/atoms.ts';
+import { describeServer } from '../../../supervisors/server/call.ts';
+import type { ServerRef } from '../../../supervisors/index.ts';
+
+interface Attributes {
+  readonly [name: string]: string;
+}
+
+interface Context {
+  getValue(key: symbol): unknown;
+  setValue(key: symbol, value: unknown): Context;
+  deleteValue(key: symbol): Context;
+}
+
+interface Span {
+  setAttribute(name: string, value: string): unknown;
+  setStatus(status: { readonly code: number; readonly message?: string }): unknown;
+  recordException(error: Error): void;
+  end(): void;
+}
+
+interface Getter {
+  keys(carrier: object): string[];
+  get(carrier: object, key: string): string | undefined;
+}
+
+/** What is needed of `@opentelemetry/api`: the module itself will do. */
+export interface TracingApi {
+  readonly context: {
+    active(): Context;
+    with<T>(context: Context, fn: () => T): T;
+  };
+  readonly propagation: {
+    inject(context: Context, carrier: object): void;
+    extract(context: Context, carrier: object, getter: Getter): Context;
+  };
+  readonly trace: {
+    getTracer(name: string): {
+      startSpan(
+        name: string,
+        options: { readonly kind: number; readonly attributes: Attributes },
+        context: Context,
+      ): Span;
+    };
+    getSpan(context: Context): Span | undefined;
+    setSpan(context: Context, span: Span): Context;
+    deleteSpan(context: Context): Context;
+  };
+}
+
+/** The API's `SpanKind` and `SpanStatusCode`. */
+const SERVER = 1;
+const CLIENT = 2;
+const PRODUCER = 3;
+const CONSUMER = 4;
+const ERROR = 2;
+
+const SYSTEM = 'quorate';
+/** In a context: what is done there is part of an operation that has its span. */
+const WITHIN: unique symbol = Symbol('quorate.within');
+
+/** Other nodes may send anything. */
+const GETTER: Getter = {
+  keys: (carrier) => Object.keys(carrier),
+  get(carrier, key) {
+    const value = (carrier as Readonly<Record<string, unknown>>)[key];
+    return typeof value === 'string' ? value : undefined;
+  },
+};
+
+/**
+ * From now on calls, casts and sends, and operations of the store, show in the trace in which they are made; and what a
+ * server does for them is part of that trace, on whichever thread or node. The function that it returns ends that.
+ *
+ * ```ts
+ * import * as api from '@opentelemetry/api';
+ * traceCalls(api);
+ * ```
+ *
+ * It is for the calling thread: call it in the file that sets up OpenTelemetry, which Node loads in each thread when it
+ * is given as `--import`. On nodes and threads without it a trace ends. Nodes of Erlang are sent nothing of it.
+ */
+export function traceCalls(api: TracingApi): () => void {
+  const own = new Spans(api);
+  setFollower(own);
+  return () => {
+    if (follower === own) setFollower(null);
+  };
+}
+
+/**
+ * For a process that is no server: runs `fn` in a span of that name, which belongs to whoever sent the message that the
+ * process received last. Gives what `fn` gives.
+ *
+ * ```ts
+ * const order = await self.receive();
+ * await continueTrace(self, 'ship', () => ship(order));
+ * ```
+ */
+export function continueTrace<T>(self: Self, name: string, fn: () => T): T {
+  const { context } = innerOf(self);
+  if (follower === null || context === undefined) return fn();
+  return follower.follow({ kind: 'handle', of: name, what: undefined, context }, fn);
+}
+
+class Spans implements Follower {
+  readonly #api: TracingApi;
+
+  constructor(api: TracingApi) {
+    this.#api = api;
+  }
+
+  follow<T>(step: Step, fn: () => T): T {
+    const { context, trace } = this.#api;
+    const parent = step.kind === 'handle' ? this.#extract(step.context) : context.active();
+    if (trace.getSpan(parent) === undefined || parent.getValue(WITHIN) === true) return fn();
+    const { name, ...options } = describe(step);
+    const span = trace.getTracer(SYSTEM).startSpan(name, options, parent);
+    const own = trace.setSpan(parent, span);
+    const inner = step.kind === 'store' ? own.setValue(WITHIN, true) : own;
+    try {
+      const result = context.with(inner, fn);
+      if (result instanceof Promise) return endWith(span, result, step.kind === 'store') as T;
+      span.end();
+      return result;
+    } catch (error) {
+      throw endFailed(span, error);
+    }
+  }
+
+  carry(): unknown {
+    const { context, propagation, trace } = this.#api;
+    const active = context.active();
+    if (trace.getSpan(active) === undefined || active.getValue(WITHIN) === true) return undefined;
+    const carrier = {};
+    propagation.inject(active, carrier);
+    return Object.keys(carrier).length === 0 ? undefined : carrier;
+  }
+
+  #extract(carried: unknown): Context {
+    const { context, propagation, trace } = this.#api;
+    const untraced = trace.deleteSpan(context.active());
+    try {
+      return propagation.extract(untraced, Object(carried) as object, GETTER);
+    } catch {
+      return untraced; // what a peer has sent must not end the server
+    }
+  }
+}
+
+async function endWith<T>(span: Span, result: Promise<T>, isOfStore: boolean): Promise<T> {
+  try {
+    const value = await result;
+    const code = isOfStore ? codeOf(value) : null;
+    if (code !== null) fail(span, code);
+    span.end();
+    return value;
+  } catch (error) {
+    throw endFailed(span, error);
+  }
+}
+
+/** Results of the store say what went wrong; that there is nothing is an answer. */
+function codeOf(value: unknown): string | null {
+  const { ok, error } = Object(value) as { readonly ok?: unknown; readonly error?: unknown };
+  return ok === false && typeof error === 'string' && error !== 'not_found' ? error : null;
+}
+
+function endFailed(span: Span, error: unknown): unknown {
+  if (error instanceof Error && !(error instanceof ProcessExit && isCleanExit(error.reason))) {
+    span.recordException(error);
+    fail(span, 'code' in error ? String(error.code) : error.name, error.message);
+  }
+  span.end();
+  return error;
+}
+
+function fail(span: Span, type: string, message: string = type): void {
+  span.setAttribute('error.type', type);
+  span.setStatus({ code: ERROR, message });
+}
+
+interface Described {
+  readonly name: string;
+  readonly kind: number;
+  readonly attributes: Attributes;
+}
+
+function describe({ kind, of, what, key }: Step): Described {
+  switch (kind) {
+    case 'call':
+      return {
+        name: withName('call', of),
+        kind: CLIENT,
+        attributes: { 'rpc.system.name': SYSTEM, 'quorate.server': describeReceiver(of) },
+      };
+    case 'send': {
+      const operation = isCast(what) ? 'cast' : 'send';
+      const attributes = {
+        ...messaging(operation, 'send'),
+        'messaging.destination.name': describeReceiver(of),
+      };
+      return { name: withName(operation, of), kind: PRODUCER, attributes };
+    }
+    case 'handle':
+      return describeHandling(of as string, what);
+    case 'store': {
+      const operation = String(what);
+      return {
+        name: `${operation} ${String(of)}`,
+        kind: CLIENT,
+        attributes: {
+          'db.system.name': SYSTEM,
+          'db.operation.name': operation,
+          'db.collection.name': String(of),
+          'quorate.key': describeValue(key?.(), 200),
+        },
+      };
+    }
+  }
+}
+
+function describeHandling(by: string, message: unknown): Described {
+  if (isTagged(message, GEN_CALL, 3)) {
+    const name = `${by}.handleCall`;
+    return { name, kind: SERVER, attributes: { 'rpc.system.name': SYSTEM, 'rpc.method': name } };
+  }
+  const callback = isCast(message) ? '.handleCast' : '.handleInfo';
+  const name = message === undefined ? by : by + callback;
+  return { name, kind: CONSUMER, attributes: messaging(name, 'process') };
+}
+
+/** Whatever the program gave: it is told by whom it is sent with. */
+function describeReceiver(of: unknown): string {
+  return of === null ? 'null' : describeServer(of as ServerRef);
+}
+
+function messaging(operation: string, type: 'send' | 'process'): Attributes {
+  return { 'messaging.system': SYSTEM, 'messaging.operation.name': operation, 'messaging.operation.type': type };
+}
+
+/** Spans are told apart by few names: a registered name is one, pids and names that registries keep are not. */
+function withName(operation: string, of: unknown): string {
+  const name = isTuple(of) ? of[0] : of;
+  return typeof name === 'string' || isAtom(name) ? `${operation} ${String(name)}` : operation;
+}

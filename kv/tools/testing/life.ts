@@ -1,0 +1,211 @@
+/**
+ * One incarnation of a node on a simulated machine: its `Env`, and the ways in which it ends or pauses. After it has
+ * ended, none of its code runs and none of its pending I/O takes effect.
+ */
+import { AsyncResource } from 'node:async_hooks';
+import type { Env, Folder, TimerHandle } from '../../../runtime/index.ts';
+import type { Clockwork } from './clockwork.ts';
+import { FaultyDisk } from './faulty-disk.ts';
+import type { Journal } from './journal.ts';
+import { Random } from './random.ts';
+
+/** So many random bytes are a nonce, whose value decides nothing: it is drawn apart, and moves no other draw. */
+const SECRET_BYTES = 32;
+
+/** Shortest wait: a timer for a fraction that the clock cannot show would stand still for ever. */
+const LEAST_MS = 0.001;
+const FREE_TURNS = 200;
+const NO_TIMER: TimerHandle = { cancel: () => undefined };
+
+/** What outlives a program: the disk, and the clock. */
+export interface Machine {
+  readonly name: string;
+  readonly place: number;
+  /** The simulated directories, by path. Clearing the map replaces the disk with an empty one. */
+  readonly folders: Map<string, FaultyDisk>;
+  /** The disk is full while this count of faults is above 0. */
+  fullDisk: number;
+  /** The disk hangs until this time and then completes what it was asked for. */
+  diskBackMs: number;
+  /** Of the system's clock against true time. */
+  skewMs: number;
+  /** How fast the machine's clocks run. */
+  readonly rate: number;
+  /** A busy machine looks at its timers only so often. */
+  readonly lateMs: number;
+}
+
+export interface LifeOptions {
+  readonly machine: Machine;
+  readonly clockwork: Clockwork;
+  readonly journal: Journal;
+  readonly seed: number;
+  /** How long the disk takes. */
+  readonly saveMs: () => number;
+}
+
+export class Life {
+  readonly machine: Machine;
+  readonly env: Env;
+  /** Timers that keep the program alive, and neither ran nor were cancelled. */
+  timers = 0;
+  isOver = false;
+  /** When it went on after it had stood still, and whether the whole machine was asleep. */
+  woke: { readonly atMs: number; readonly wasAsleep: boolean } = { atMs: -Infinity, wasAsleep: false };
+  #isFrozen = false;
+  #turnsInRow = 0;
+  #turnDueMs = 0;
+  /** While the machine was asleep its timers stood still, too; only the system's clock shows what passed. */
+  #sleptMs = 0;
+  #asleepSinceMs: number | null = null;
+  readonly #options: LifeOptions;
+  readonly #random: Random;
+  #held: (() => void)[] = [];
+  readonly #atEnd: (() => void)[] = [];
+
+  constructor(options: LifeOptions) {
+    this.#options = options;
+    this.machine = options.machine;
+    this.#random = new Random(options.seed);
+    this.env = this.#createEnv();
+  }
+
+  get isFrozen(): boolean {
+    return this.#isFrozen;
+  }
+
+  /** Runs `fn` in that life, when it is its turn and unless it is over. */
+  after(delayMs: number, what: string, fn: () => void): void {
+    this.#options.clockwork.after(delayMs, () => this.do(what, fn));
+  }
+
+  /** What happens to the program now: held back while it stands still. */
+  do(what: string, fn: () => void): void {
+    if (this.isOver) return;
+    if (this.#isFrozen) {
+      this.#held.push(() => this.do(what, fn));
+      return;
+    }
+    const { clockwork, journal } = this.#options;
+    if (what !== '') journal.note(clockwork.nowMs, this.machine.place, what);
+    fn();
+  }
+
+  freeze(isAsleep = false): void {
+    this.#isFrozen = true;
+    if (isAsleep) this.#asleepSinceMs = this.#options.clockwork.nowMs;
+  }
+
+  thaw(): void {
+    if (!this.#isFrozen) return;
+    const { nowMs } = this.#options.clockwork;
+    const sinceMs = this.#asleepSinceMs;
+    if (sinceMs !== null) this.#sleptMs += (nowMs - sinceMs) * this.machine.rate;
+    this.woke = { atMs: nowMs, wasAsleep: sinceMs !== null };
+    this.#asleepSinceMs = null;
+    this.#isFrozen = false;
+    const held = this.#held;
+    this.#held = [];
+    for (const fn of held) this.#options.clockwork.after(0, fn);
+  }
+
+  end(): void {
+    this.isOver = true;
+    this.#held = [];
+    for (const fn of this.#atEnd) queueMicrotask(fn);
+  }
+
+  /** For what a program awaits before it is gone: when it has ended no time brings that any more. */
+  atEnd(fn: () => void): void {
+    if (this.isOver) queueMicrotask(fn);
+    else this.#atEnd.push(fn);
+  }
+
+  /** As Node's, its timers find in an AsyncLocalStorage what whoever set them has there, as his process. */
+  #createEnv(): Env {
+    const { clockwork, machine } = this.#options;
+    const random = this.#random;
+    const secrets = new Random(~this.#options.seed);
+    return {
+      now: () => this.#now(),
+      systemTime: () => clockwork.epochMs + Math.floor(clockwork.nowMs * machine.rate + machine.skewMs),
+      random: () => random.precise(),
+      randomBytes: (size) =>
+        Uint8Array.from({ length: size }, () => (size < SECRET_BYTES ? random : secrets).below(256)),
+      setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref || delayMs === 0 ? 0 : 1),
+      yieldTurn: (fn) => this.after(this.#turnMs(), 'turn', inContext(fn)),
+      defer: (fn) => queueMicrotask(() => this.isOver || fn()),
+      endOfTurn: (fn) => clockwork.endOfTurn(inContext(() => this.isOver || fn())),
+      folder: (path) => this.#folder(path),
+      atEnd: (fn) => this.atEnd(fn),
+      processors: 4,
+    };
+  }
+
+  /** Work takes no time, until it goes on without a pause: it may be a loop that waits for a timer. */
+  #turnMs(): number {
+    const { nowMs } = this.#options.clockwork;
+    this.#turnsInRow = nowMs <= this.#turnDueMs ? this.#turnsInRow + 1 : 0;
+    const delayMs = this.#turnsInRow < FREE_TURNS ? 0 : 1;
+    this.#turnDueMs = nowMs + delayMs;
+    return delayMs;
+  }
+
+  #folder(path: string): Folder {
+    const { folders } = this.machine;
+    const disk = folders.get(path) ?? new FaultyDisk(this.#random, () => this.machine.fullDisk > 0);
+    folders.set(path, disk);
+    return disk.open(
+      () => new Promise<void>((resolve) => this.after(this.#hangMs() + this.#options.saveMs() / 4, '', resolve)),
+    );
+  }
+
+  #hangMs(): number {
+    return Math.max(0, this.machine.diskBackMs - this.#options.clockwork.nowMs);
+  }
+
+  #now(): number {
+    const { clockwork, machine } = this.#options;
+    return clockwork.nowMs * machine.rate - this.#sleptMs;
+  }
+
+  #setTimer(delayMs: number, fn: () => void, keeps: number): TimerHandle {
+    if (this.isOver) return NO_TIMER;
+    let isPending = true;
+    this.timers += keeps;
+    const settle = (): boolean => {
+      if (!isPending) return false;
+      isPending = false;
+      this.timers -= keeps;
+      return true;
+    };
+    const dueMs = this.#now() + delayMs;
+    let sleptMs = this.#sleptMs;
+    const wait = (ms: number): void => {
+      this.#options.clockwork.after(this.#punctual(Math.max(LEAST_MS, ms / this.machine.rate)), ring);
+    };
+    const ring = (): void => {
+      if (!isPending || this.isOver) return;
+      this.do('timer', () => {
+        const restMs = this.#sleptMs === sleptMs ? 0 : dueMs - this.#now();
+        sleptMs = this.#sleptMs;
+        if (restMs > LEAST_MS) wait(restMs);
+        else if (settle()) fn();
+      });
+    };
+    wait(delayMs);
+    return { cancel: () => void settle() };
+  }
+
+  #punctual(delayMs: number): number {
+    const { lateMs } = this.machine;
+    const { nowMs } = this.#options.clockwork;
+    return lateMs === 0 ? delayMs : Math.ceil((nowMs + delayMs) / lateMs) * lateMs - nowMs;
+  }
+}
+
+/** `fn` with what the present code has in its AsyncLocalStorages; `AsyncResource.bind` costs several times as much. */
+function inContext(fn: () => void): () => void {
+  const caller = new AsyncResource('quorate.simulated');
+  return () => caller.runInAsyncScope(fn);
+}

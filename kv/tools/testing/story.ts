@@ -1,0 +1,45 @@
+/** What happened in a simulated cluster, in words, and how it gets into the error of a test. */
+import { inspect } from 'node:util';
+import { hasCode } from '../../../runtime/index.ts';
+import { messageOf } from '../../../runtime/internal.ts';
+
+/** How much of what happened an error tells. */
+const TOLD_LINES = 30;
+const TEXT_CHARACTERS_MAX = 80;
+
+/** On one line, as far as there is room. */
+export function shorten(text: string): string {
+  const line = text.replace(/\s+/g, ' ');
+  return line.length > TEXT_CHARACTERS_MAX ? `${line.slice(0, TEXT_CHARACTERS_MAX - 3)}...` : line;
+}
+
+export const describeFunction = (fn: (...args: never[]) => unknown): string => fn.name || shorten(fn.toString());
+
+export const describeResult = (value: unknown): string =>
+  shorten(inspect(value, { depth: 2, breakLength: Infinity, maxStringLength: TEXT_CHARACTERS_MAX }));
+
+/** The same error, so that runners show it as they do, with what helps to find out why. */
+export function explained(thrown: unknown, seed: number, story: readonly string[]): Error {
+  const isOurs = thrown instanceof Error && !Object.isFrozen(thrown);
+  const error = isOurs ? thrown : new Error(messageOf(thrown), { cause: thrown });
+  const { message, stack = '' } = error;
+  const told = story.slice(-TOLD_LINES);
+  const left = story.length - told.length;
+  const lines = [
+    ...(hasCode(error, 'no_node') || message.includes('no_node')
+      ? ['Code runs on a simulated node by `await node.run(() => ...)`.']
+      : []),
+    `This was seed ${seed}: with \`seed: ${seed}\` it happens again. What happened:`,
+    ...(left > 0 ? [`  (${left} lines before)`] : []),
+    ...told.map((line) => `  ${line}`),
+  ];
+  // that of a DOMException cannot be assigned
+  Object.defineProperty(error, 'message', {
+    value: `${message}\n\n${lines.join('\n')}\n`,
+    writable: true,
+    configurable: true,
+  });
+  // runners print the stack, which has the message as it was
+  error.stack = stack.includes(message) ? stack.replace(message, () => error.message) : `${error.message}\n${stack}`;
+  return error;
+}

@@ -1,0 +1,219 @@
+/**
+ * A whole cluster in one thread: real nodes with their processes, distribution, cluster servers and buckets, on
+ * simulated machines under virtual time. This starts and ends their programs. It knows no copy of the library by
+ * itself: the simulations of this repository run broken ones in it.
+ */
+import type { Exit } from '../../../runtime/index.ts';
+import type { QuorateOptions } from '../../node/quorate-options.ts';
+import type { Quorate, startQuorate } from '../../node/quorate.ts';
+import { Clockwork } from './clockwork.ts';
+import { Journal } from './journal.ts';
+import { Life, type Machine } from './life.ts';
+import { Random } from './random.ts';
+import { SimulatedNetwork } from './simulated-network.ts';
+
+/** After that long a program is started again that could not start because the disk was full, or hung. */
+const START_AGAIN_MS = 300;
+
+/** The data directory on every simulated machine. */
+export const DATA_DIR = '/data';
+
+/** A machine with the program that runs on it now. */
+export interface Site extends Machine {
+  life: Life | null;
+  /** Null while it starts. */
+  quorate: Quorate | null;
+  /** It was asked to end. */
+  isStopping: boolean;
+  /** How many programs have run on it. */
+  lives: number;
+}
+
+export interface WorldHooks {
+  /** A program ended, or will not know what it knew. */
+  onEnded(site: Site, life: Life): void;
+  /** A node noticed that another is gone, or could not reach it. */
+  onLost(site: Site, other: string): void;
+}
+
+type Range = readonly [least: number, most: number];
+
+export interface WorldOptions {
+  /** Of the library that is to run. */
+  readonly system: { readonly startQuorate: typeof startQuorate; readonly Exit: typeof Exit };
+  readonly seed: number;
+  readonly clockwork?: Clockwork;
+  readonly latencyMs: Range;
+  /** How long a disk takes. */
+  readonly saveMs: Range;
+  /** Gets a line for each event. */
+  readonly print: ((line: string) => void) | null;
+}
+
+export abstract class SimulatedWorld {
+  readonly clockwork: Clockwork;
+  readonly journal: Journal;
+  readonly network: SimulatedNetwork;
+  /** For what the simulation itself decides. */
+  readonly random: Random;
+  readonly sites: Site[] = [];
+  hooks: WorldHooks = { onEnded: idle, onLost: idle };
+  readonly #options: WorldOptions;
+  readonly #seeds: Random;
+  #failure: Error | null = null;
+
+  constructor(options: WorldOptions) {
+    this.#options = options;
+    this.clockwork = options.clockwork ?? new Clockwork();
+    this.journal = new Journal(options.print);
+    this.random = new Random(options.seed);
+    this.#seeds = new Random(this.random.word());
+    this.network = new SimulatedNetwork({
+      clockwork: this.clockwork,
+      journal: this.journal,
+      random: new Random(this.random.word()),
+      latencyMs: options.latencyMs,
+      kernelBytes: 131_072,
+    });
+  }
+
+  /** What else the program of a machine gives to `startQuorate`. */
+  protected abstract optionsOf(site: Site): QuorateOptions;
+
+  protected addSite(clock: Pick<Machine, 'skewMs' | 'rate' | 'lateMs'>): void {
+    const place = this.sites.length;
+    this.sites.push({
+      name: `n${place + 1}@127.0.0.1`,
+      place,
+      folders: new Map(),
+      fullDisk: 0,
+      diskBackMs: 0,
+      ...clock,
+      life: null,
+      quorate: null,
+      isStopping: false,
+      lives: 0,
+    });
+  }
+
+  get nowMs(): number {
+    return this.clockwork.nowMs;
+  }
+
+  /** Stops the run at the next event. */
+  fail(error: Error): void {
+    this.#failure ??= error;
+  }
+
+  async run(untilMs: number, isOver: () => boolean = () => false): Promise<void> {
+    await this.clockwork.run(untilMs, () => this.#failure !== null || isOver());
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  note(place: number, what: string, detail = ''): void {
+    this.journal.note(this.nowMs, place, what, detail);
+  }
+
+  /** Starts the program of a machine on which none runs. */
+  start(site: Site): void {
+    if (site.life !== null) return;
+    site.lives += 1;
+    site.isStopping = false;
+    this.note(site.place, 'starts');
+    const life = new Life({
+      machine: site,
+      clockwork: this.clockwork,
+      journal: this.journal,
+      seed: this.#seeds.word(),
+      saveMs: () => this.random.between(...this.#options.saveMs),
+    });
+    site.life = life;
+    const startedMs = this.nowMs;
+    const options = this.optionsOf(site);
+    const started = this.#options.system.startQuorate({
+      name: site.name,
+      cookie: 'simulated',
+      threads: 0,
+      peers: this.sites.slice(0, options.clusterSize ?? 3).map(({ name }) => name),
+      env: life.env,
+      dataDir: DATA_DIR,
+      transport: this.network.transport(life),
+      resolve: (name) => ({ host: name.split('@')[0] as string, port: 1 }),
+      logger: (level, text, { code }) => {
+        if (!life.isOver) this.note(site.place, level, `${code}: ${text}`);
+        // a real node gets over it, and a test must not
+        if (code === 'internal_error' || code === 'signal_failed') this.fail(new Error(`${site.name}: ${text}`));
+      },
+      ...options,
+    });
+    started.then(
+      (quorate) => this.#onStarted(site, life, quorate),
+      (error: unknown) => {
+        if (life.isOver) return;
+        if (site.fullDisk === 0 && site.diskBackMs <= startedMs)
+          return this.fail(new Error(`${site.name} did not start: ${String(error)}`, { cause: error }));
+        this.note(site.place, 'cannot start', String(error));
+        this.#over(site, life);
+        this.network.onLifeOver(life, true);
+        this.clockwork.after(START_AGAIN_MS, () => this.start(site));
+      },
+    );
+  }
+
+  /** The machine loses power: the node's memory is gone, and so is part of what it had not synced. */
+  crash(site: Site, isTold: boolean): void {
+    const { life, quorate } = site;
+    if (life === null) return;
+    this.note(site.place, 'crashes', isTold ? '' : 'unnoticed');
+    this.#over(site, life);
+    for (const disk of site.folders.values()) disk.powerLoss();
+    this.network.onLifeOver(life, isTold);
+    if (quorate === null) return;
+    quorate.node.scheduler.stop(this.#options.system.Exit.kill);
+    void quorate.node.stop();
+  }
+
+  /** The program is asked to end, as by SIGTERM. */
+  async stop(site: Site): Promise<void> {
+    const { life, quorate } = site;
+    if (life === null || quorate === null) return;
+    this.note(site.place, 'stops');
+    site.isStopping = true;
+    try {
+      await quorate.stop();
+    } catch (error) {
+      if (!life.isOver) throw error;
+    }
+    if (life.isOver) return;
+    this.note(site.place, 'stopped', `${quorate.node.scheduler.processCount} processes left`);
+    this.#over(site, life);
+    this.network.onLifeOver(life, true);
+  }
+
+  /** Ends everything that still runs. */
+  end(): void {
+    for (const site of this.sites) this.crash(site, false);
+  }
+
+  #onStarted(site: Site, life: Life, quorate: Quorate): void {
+    if (life.isOver) {
+      void quorate.node.stop();
+      return;
+    }
+    this.note(site.place, 'started');
+    site.quorate = quorate;
+    quorate.node.on('nodedown', (name) => life.isOver || this.hooks.onLost(site, name));
+    quorate.node.on('unreachable', (name) => life.isOver || this.hooks.onLost(site, name));
+  }
+
+  #over(site: Site, life: Life): void {
+    life.end();
+    site.life = null;
+    site.quorate = null;
+    this.hooks.onEnded(site, life);
+  }
+}
+
+function idle(): void {
+  // nobody looks
+}

@@ -1,0 +1,54 @@
+/** What a program may ask at each message costs the same however much there is. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Paxtor } from '../../../../kv/index.ts';
+import { isDown, LocalNode, type Self } from '../../../../runtime/index.ts';
+import { GenServer, Registry } from '../../../../supervisors/index.ts';
+import { assertLinearFar } from '../../../supervisors/linear.ts';
+
+async function assertCheap(count: number, work: (self: Self, count: number) => Promise<void>): Promise<void> {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  await assertLinearFar(count, (n) => node.run((self) => work(self, n))).finally(() => node.stop());
+}
+
+const withBacklog = (ask: (self: Self, left: number) => void): Promise<void> =>
+  assertCheap(4000, async (self, count) => {
+    for (let i = 0; i < count; i++) self.send(self.pid, i);
+    for (let left = count; left > 0; left--) {
+      ask(self, left);
+      await self.receive();
+    }
+  });
+
+test('the length of a mailbox', () => withBacklog((self, left) => assert.equal(self.messageQueueLen, left)));
+
+test('the hold of a process with a full mailbox', () => withBacklog(() => assert.equal(Paxtor.hold(), undefined)));
+
+test('the count of a registry, which leaves out who has just ended', () =>
+  assertCheap(1000, async (self, count) => {
+    const registry = await Registry.startLink({ name: 'rooms', keys: 'unique' });
+    const counts: number[] = [];
+    const [, ref] = self.spawnMonitor(async (own) => {
+      for (let i = 0; i < count; i++) {
+        await Registry.register('rooms', i, null, { self: own });
+        counts.push(await Registry.count('rooms', { self: own }));
+      }
+    });
+    await self.receive(isDown(ref));
+    assert.deepEqual([counts.at(-1), await Registry.count('rooms')], [count, 0]);
+    await GenServer.stop(registry);
+  }));
+
+for (const code of ['timeout', 'noproc'])
+  test(`calls side by side that fail with ${code}, beside a full mailbox`, () =>
+    assertCheap(2000, async (self, count) => {
+      const server = self.spawn((own) => own.receive(() => false));
+      const fill = (): void => {
+        for (let i = 0; i < 10 * count; i++) self.send(self.pid, i);
+      };
+      if (code === 'noproc') self.exit(server, 'kill');
+      fill();
+      const calls = Array.from({ length: count }, () => GenServer.call(server, 0, { timeoutMs: 1 }));
+      fill();
+      await Promise.all(calls.map((call) => assert.rejects(call, { code })));
+    }));

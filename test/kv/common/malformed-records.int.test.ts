@@ -1,0 +1,115 @@
+/** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LOCK_BUCKET } from '../../../kv/coordination/service/messages.ts';
+import { lockKey } from '../../../kv/coordination/service/queue.ts';
+import { NAMES_SERVER, WHERE } from '../../../kv/coordination/singletons/messages.ts';
+import { Cluster, cron, kv, leader, Paxtor, Versions } from '../../../kv/index.ts';
+import { decodeKey } from '../../../kv/key.ts';
+import { CLUSTER } from '../../../kv/common/cast.ts';
+import { atom, Exit, isDown, tuple, type Pid, type Self } from '../../../runtime/index.ts';
+import { GenServer, Next, type From, type InitResult } from '../../../supervisors/index.ts';
+import { replyTo } from '../../../supervisors/server/call.ts';
+import { heapKept } from '../../kit/heap.ts';
+import { eventually, withInside } from '../kit/cluster-inside.ts';
+
+const ALONE = { clusterSize: 1 };
+const OWN = { bucket: LOCK_BUCKET };
+
+class Still extends GenServer<null> {
+  override init(): InitResult<null> {
+    return Next.ok(null);
+  }
+}
+
+test('a lock and an election treat a malformed queue as empty', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      for (const [i, value] of [7, [7], [['lease', 1, 'no pid']]].entries()) {
+        await kv.set(decodeKey(lockKey('test', 'leader', i)), value, OWN);
+        assert.equal(await leader.current(i), null);
+        await using _ = await leader.campaign(i, 'me');
+        assert.equal((await leader.current(i))?.value, 'me');
+      }
+    });
+  }));
+
+test('members whose cluster processes were started again know their client', () =>
+  withInside(async (cluster) => {
+    const member = await cluster.start(1, ALONE);
+    await member.ready();
+    const client = await cluster.start(2, { clusterSize: 1, peers: [member.node.name] });
+    const hasClient = async (): Promise<boolean> =>
+      (await member.node.run(() => Cluster.status()).catch(() => null))?.nonVoters.includes(client.node.name) === true;
+    await client.ready();
+    await eventually(hasClient);
+    await member.node.run(async (self) => {
+      const ref = self.monitor(CLUSTER);
+      self.exit(self.whereis(CLUSTER) as Pid, Exit.kill);
+      await self.receive(isDown(ref));
+    });
+    await eventually(hasClient);
+  }));
+
+test('a malformed index of versions is named in the error', () =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    await quorate.node.run(async () => {
+      await kv.set(tuple(atom('$versions'), 'log'), { done: 1 });
+      for (const use of [() => Versions.append('log', 1), () => Versions.latest('log')])
+        await assert.rejects(use, { message: /something else was written to .*\$versions/ });
+    });
+  }));
+
+test('a peer that says a singleton is at a name is not believed', (t) =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    const peer = await cluster.stranger('peer@127.0.0.1');
+    t.after(() => peer.stop());
+    let asked = 0;
+    const lie = async (self: Self): Promise<never> => {
+      for (;;) {
+        const [, from, request] = (await self.receive()) as [unknown, From, { kind?: string }];
+        asked += request === WHERE ? 1 : 0;
+        replyTo(
+          self,
+          from,
+          request === WHERE
+            ? tuple(atom('ok'), CLUSTER, 1, null)
+            : request.kind === 'start'
+              ? self.pid
+              : { running: -1000, ageMs: 0 },
+        );
+      }
+    };
+    peer.spawn(lie, { name: NAMES_SERVER });
+    await peer.connect(quorate.node.name);
+    await eventually(() => quorate.node.nodes().includes(peer.name));
+    await assert.rejects(
+      quorate.node.run(() => Paxtor.whereis(Paxtor.name('one', Still, { timeoutMs: 300 }))),
+      { code: 'timeout' },
+    );
+    assert.ok(asked > 0);
+  }));
+
+test('nothing is kept of schedules that were stopped', (t) =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    await quorate.ready();
+    const signal = await quorate.node.run(async () => {
+      const schedule = cron('job', '@daily', () => undefined, { signal: t.signal });
+      const { mock } = t.mock.method(AbortController.prototype, 'abort');
+      const stopped = schedule.stop();
+      const controller = mock.calls.at(-1)?.this as AbortController;
+      const ref = new WeakRef(controller.signal);
+      mock.restore();
+      mock.resetCalls();
+      await stopped;
+      return ref;
+    });
+    await eventually(() => heapKept() > 0 && signal.deref() === undefined);
+  }));

@@ -1,0 +1,32 @@
+/** Work in turns, on a clock that moves by a millisecond with each step. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Turns } from '../../../kv/common/turns.ts';
+import { realEnv } from '../../../runtime/env.ts';
+
+test('long work is cut into turns, others get theirs between, and nothing goes on after the end', () => {
+  const [due, over] = [[] as (() => void)[], new AbortController()];
+  let done = '';
+  const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };
+  const turns = new Turns(env, over.signal, () => (done += '|'));
+  for (const items of ['abcdefgh', '123']) turns.each(items, (item) => (done += item));
+  assert.equal(done, 'ab');
+  for (let i = 0; i < 3; i++) due.shift()?.();
+  assert.equal(done, 'abcd|12|ef|');
+  over.abort();
+  due.shift()?.();
+  assert.deepEqual([done, due], ['abcd|12|ef|', []]);
+});
+
+test('a sweep is left out while the one before waits for its turn, and not afterwards', () => {
+  const due: (() => void)[] = [];
+  let done = '';
+  const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };
+  const turns = new Turns(env, new AbortController().signal);
+  turns.each('ab', (item) => (done += item));
+  for (const sweeps of ['123', '4']) {
+    for (const items of sweeps) turns.sweep(due, items, (item) => (done += item));
+    while (due.length > 0) due.shift()?.();
+  }
+  assert.equal(done, 'ab14');
+});

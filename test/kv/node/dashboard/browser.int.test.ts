@@ -1,0 +1,171 @@
+/** The observer page in a real browser, on a real cluster: what a person sees and does, also while a node dies. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import type { BrowserContext, Page } from 'playwright-core';
+import type { ClusterAnswer } from '../../../../kv/node/dashboard/answers.ts';
+import { skipWithoutChromium, startBrowser } from '../../../kit/browser.ts';
+import { PATIENT } from '../../kit/cluster-inside.ts';
+import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
+import { enlarged, VIEWS } from './kit.ts';
+
+type Shop = NodeProgram<'observe' | 'shop' | 'fill' | 'crash' | 'stop'>;
+
+const skip = skipWithoutChromium();
+
+/** Three nodes with something for each view, and the address of the page. */
+async function openShop(test: TestContext): Promise<{ readonly nodes: readonly Shop[]; readonly url: string }> {
+  const program = new URL('./shop-program.js', import.meta.url);
+  const cluster = await ClusterProgram.create({ threads: 0, logger: false, ...PATIENT }, { program });
+  test.after(() => cluster.end());
+  const nodes = (await Promise.all([1, 2, 3].map((number) => cluster.start(number)))) as unknown as Shop[];
+  const url = (await nodes[0]?.ask('observe', { actions: true })) as string;
+  await Promise.all(nodes.map((node, i) => node.ask('shop', i + 1)));
+  return { nodes, url };
+}
+
+/** Fails the test for whatever the browser complains about, and for requests that go elsewhere. */
+function watch(context: BrowserContext, url: string): string[] {
+  const complaints: string[] = [];
+  context.on('console', (line) => {
+    // while a node dies, or the page is left, a request may fail
+    const isOfNetwork = /Failed to load resource|net::ERR/.test(line.text());
+    if (line.type() === 'error' && !isOfNetwork) complaints.push(line.text());
+  });
+  context.on('weberror', (error) => complaints.push(String(error.error().stack)));
+  context.on('request', (request) => {
+    if (!request.url().startsWith(url) && !request.url().startsWith('data:')) complaints.push(request.url());
+  });
+  return complaints;
+}
+
+const isWide = (page: Page): Promise<boolean> =>
+  page.evaluate('document.documentElement.scrollWidth > document.documentElement.clientWidth');
+
+test(
+  'all nine views, light and dark, on a screen and on a phone; by keyboard; while a node dies',
+  { skip },
+  async (t) => {
+    const { nodes, url } = await openShop(t);
+    const context = await startBrowser(t, { viewport: { width: 1280, height: 840 }, colorScheme: 'light' });
+    const complaints = watch(context, url);
+    const page = await context.newPage();
+    await page.goto(url);
+    await page.getByText('quorum, 3 of 3').first().waitFor();
+
+    await t.test('each view has what the cluster has', async () => {
+      for (const [i, { title, shows }] of VIEWS.entries()) {
+        // from the second on by its key
+        if (i === 0) await page.getByRole('link', { name: title, exact: true }).click();
+        else await page.keyboard.press(String(i + 1));
+        await page.locator(`nav a[aria-current=page]`, { hasText: title }).waitFor();
+        for (const text of shows) await page.locator('main').getByText(text).first().waitFor();
+      }
+    });
+
+    await t.test('nothing is wider than the screen, and colours follow the system', async () => {
+      const grounds = new Set<unknown>();
+      for (const [width, colorScheme] of [
+        [1280, 'light'],
+        [390, 'light'],
+        [390, 'dark'],
+        [820, 'dark'],
+      ] as const) {
+        await page.setViewportSize({ width, height: 840 });
+        await page.emulateMedia({ colorScheme });
+        grounds.add(await page.evaluate('getComputedStyle(document.body).backgroundColor'));
+        for (const { view, shows } of VIEWS) {
+          await page.evaluate(`location.hash = '${view}'`);
+          await page
+            .locator('main')
+            .getByText(shows[0] as string)
+            .first()
+            .waitFor();
+          assert.equal(await isWide(page), false, `${view} at ${width}`);
+        }
+      }
+      assert.equal(grounds.size, 2);
+      await page.setViewportSize({ width: 1280, height: 840 });
+    });
+
+    await t.test('a key is found by keyboard, with its life and who holds it', async () => {
+      await page.evaluate("location.hash = 'cluster'");
+      await page.locator('main').getByText('Who reaches whom').waitFor();
+      await page.keyboard.press('/');
+      await page.keyboard.type('session/an');
+      await page.locator('.found').getByText('session/anna').waitFor();
+      await page.keyboard.press('ArrowDown');
+      await page.keyboard.press('Enter');
+      await page.getByRole('heading', { name: 'session/anna' }).waitFor();
+      await page.locator('main').getByText('is gone').waitFor();
+      assert.equal(await page.locator('.held').last().locator('li').count(), 3);
+    });
+
+    await t.test('an actor is found by its key, with its state and timers', async () => {
+      await page.locator('#find-all').fill('bert');
+      await page.locator('.found').getByRole('link', { name: 'cart bert' }).click();
+      const card = page.getByRole('region', { name: 'cart("bert")' });
+      await card.getByText('{ items: ["tea"] }').waitFor();
+      await card.getByText(/^clear\(\) in /).waitFor();
+    });
+
+    await t.test('a schedule is run from the page, and a crash is in its tree', async () => {
+      await page.evaluate("location.hash = 'schedules?find=report'");
+      await page.getByText('has not run yet').waitFor();
+      const report = page.locator('.schedules li', { hasText: 'report' });
+      await report.getByRole('button', { name: 'Run now' }).click();
+      await report.locator('.past .done').first().waitFor();
+      await nodes[1]?.ask('crash');
+      await page.evaluate("location.hash = 'supervision'");
+      await page.getByText(/ended once, \d+ s ago/).waitFor();
+      await page.locator('.crashes').getByText('connect ECONNREFUSED').waitFor();
+    });
+
+    await t.test('a node dies while the page looks on', async () => {
+      await page.evaluate("location.hash = 'cluster'");
+      await nodes[2]?.kill();
+      await page.getByText('quorum, 2 of 3').first().waitFor();
+      await page.getByText(/^n3 is down \(for/).waitFor();
+      await page.getByRole('link', { name: 'n3@127.0.0.1: down' }).waitFor();
+      await page.locator('.feed').getByText('n3 is down').waitFor();
+      await page.keyboard.press('3');
+      await page.locator('main').getByText('invoices').waitFor();
+      await nodes[0]?.kill();
+      await page.getByText('The node that serves this page does not answer').waitFor();
+      await page.locator('main').getByText('invoices').waitFor();
+    });
+    assert.deepEqual(complaints, []);
+  },
+);
+
+test('a schedule opens its runs; without a quorum schedules are not known, rather than none', { skip }, async (t) => {
+  const { nodes, url } = await openShop(t);
+  const page = await (await startBrowser(t, { viewport: { width: 1280, height: 840 } })).newPage();
+  await page.goto(`${url}#schedules`);
+  await page.locator('.schedules .what a').first().click();
+  await page.getByText('What became of it').waitFor();
+  for (const node of nodes.slice(1)) await node.kill();
+  await page.getByText('Not known: too few members answer').waitFor();
+  assert.equal((await page.locator('nav [aria-current]').innerText()).trim(), 'Schedules');
+});
+
+test('fifty nodes with long names fit the screen', { skip }, async (t) => {
+  const { url } = await openShop(t);
+  const context = await startBrowser(t, { viewport: { width: 1280, height: 840 } });
+  const complaints = watch(context, url);
+  const page = await context.newPage();
+  await page.route('**/data/cluster*', async (route) => {
+    // at the end of the test nobody answers any more
+    const response = await route.fetch().catch(() => null);
+    if (response === null) return route.abort();
+    return route.fulfill({ json: enlarged((await response.json()) as ClusterAnswer, 20, 30) });
+  });
+  await page.goto(url);
+  await page.getByText('quorum, 20 of 20').first().waitFor();
+  assert.equal(await page.locator('.grid-map tbody tr').count(), 50);
+  for (const { view } of VIEWS) {
+    await page.evaluate(`location.hash = '${view}'`);
+    await page.locator('main .card').first().waitFor();
+    assert.equal(await isWide(page), false, view);
+  }
+  assert.deepEqual(complaints, []);
+});

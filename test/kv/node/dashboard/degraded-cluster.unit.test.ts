@@ -1,0 +1,76 @@
+/** What metrics and the page tell while something is wrong. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Bucket, PaxosKV, startQuorate, type Quorate } from '../../../../kv/index.ts';
+import { adviceFor } from '../../../../kv/node/dashboard/advice.ts';
+import type { NodeFigures } from '../../../../kv/node/dashboard/answers.ts';
+import { Collector } from '../../../../kv/node/dashboard/collect.ts';
+import { treesOf } from '../../../../kv/node/dashboard/trees.ts';
+import { Supervisor } from '../../../../supervisors/index.ts';
+import { freePort } from '../../../kit/ports.ts';
+import { until } from '../../../kit/wait.ts';
+import { withInside } from '../../kit/cluster-inside.ts';
+import { createTestNode } from '../../../supervisors/kit.ts';
+import { reasonCodes } from '../../../kit/log.ts';
+
+const ALONE = { clusterSize: 1 };
+const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
+
+async function figuresOf({ node }: Quorate): Promise<NodeFigures> {
+  const heard = await new Collector(node.scheduler, () => node.name).ask<NodeFigures>(node.name, { kind: 'figures' });
+  assert.ok(heard.ok);
+  return heard.value;
+}
+
+test('a node without a quorum reports that to the dashboard', () =>
+  withInside(async (cluster) => {
+    const [first, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
+    await first.ready();
+    await Promise.all(others.map((one) => cluster.crash(one)));
+    await until(() => first.status?.connected === 1);
+    const advice = adviceFor((await figuresOf(first)).status, [], 0);
+    assert.deepEqual(
+      advice.map(({ code, level }) => [code, level]),
+      [['no_quorum', 'broken']],
+    );
+  }));
+
+test('a thread that stands still keeps nobody waiting, and that of the store is no quorum', async (t) => {
+  const node = { name: 'a@127.0.0.1', cookie: 's', epmd: { port: await freePort() }, logger: false } as const;
+  const quorate = await startQuorate({ ...node, ...ALONE, dataDir: null, bootstrap: 'new' });
+  t.after(() => quorate.stop());
+  await quorate.ready();
+  const thread = quorate.node.systemThread;
+  quorate.node.run((self) => self.spawn(RACING, 'holdFor', [Infinity], { thread })).catch(() => undefined);
+  await until(() => !quorate.health().ready, undefined, 30_000);
+  assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
+  assert.deepEqual(reasonCodes(quorate), ['store_thread_blocked']);
+  assert.equal((await figuresOf(quorate)).status?.conditions[0]?.code, 'store_thread_blocked');
+  quorate.node.killThread(thread);
+});
+
+test('a page takes no delay away from the next scrape, which also has buckets that were started by hand', (t) =>
+  withInside(async (cluster) => {
+    const quorate = await cluster.start(1, ALONE);
+    const [stats] = await quorate.node.stats();
+    t.mock.method(quorate.node, 'stats', async () => [{ ...stats, loopDelayMs: 99_000 }], { times: 1 });
+    await figuresOf(quorate);
+    const delay = /^quorate_loop_delay_seconds\S+ 99$/m;
+    assert.match(await quorate.metricsText(), delay);
+    assert.doesNotMatch(await quorate.metricsText(), delay);
+    await quorate.node.run(async () => {
+      await Bucket.startLink({ bucket: 'Own' });
+      await PaxosKV.put('key', 1, { bucket: 'Own', noQuorum: 'retry' });
+      await until(async () => /^quorate_keys\{bucket="Own"/m.test(await quorate.metricsText()));
+    });
+  }));
+
+test('children that are not shown are no roots, and nobody is left waiting for a supervisor that hangs', () =>
+  createTestNode().run(async (self) => {
+    const children = Array.from({ length: 80 }, (_, id) => ({ ...Supervisor.childSpec({ children: [] }), id }));
+    const top = await Supervisor.startLink({ children });
+    assert.equal((await treesOf(self, [0])).length, 1);
+    self.spawn(() => Supervisor.startChild(top, { id: 'hangs', start: () => new Promise<never>(() => undefined) }));
+    await treesOf(self, [0]);
+    await until(async () => (await self.processInfo(top))?.monitoredBy.length === 1);
+  }));

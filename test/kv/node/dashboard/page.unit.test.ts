@@ -1,0 +1,153 @@
+/** What the page computes itself: words for numbers and times, rates, and one story of what many nodes say. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClusterAnswer, Happening, NodeFigures, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
+import { Fresh } from '../../../../kv/node/dashboard/fresh.ts';
+import { sizeOf } from '../../../../kv/node/dashboard/size-of.ts';
+import { bytes, count, duration, millis, shortNames, when } from '../../../../kv/node/dashboard/page/format.ts';
+import { History, within } from '../../../../kv/node/dashboard/page/history.ts';
+import { linkTo, readRoute } from '../../../../kv/node/dashboard/page/route.ts';
+import { tellAll } from '../../../../kv/node/dashboard/page/tell.ts';
+import { realEnv } from '../../../../runtime/env.ts';
+
+test('numbers and times have their units', () => {
+  assert.deepEqual([count(48_210), count(2.34), count(0)], ['48,210', '2.3', '0']);
+  assert.deepEqual([bytes(12), bytes(1900), bytes(52_000_000)], ['12 B', '1.9 kB', '52 MB']);
+  assert.deepEqual([millis(0), millis(0.4), millis(74.2), millis(3700)], ['0 ms', '0.40 ms', '74 ms', '3.7 s']);
+  assert.deepEqual(
+    [duration(400), duration(252_000), duration(1e7), duration(2e8)],
+    ['0 s', '4 min 12 s', '2 h 46 min', '2 d 7 h'],
+  );
+});
+
+test('an expression of cron is said in words where that is easy, and shown as it is elsewhere', () => {
+  const words: readonly (readonly [string | number, string])[] = [
+    ['0 6 * * *', 'every day at 06:00'],
+    ['*/5 * * * *', 'every 5 minutes'],
+    ['30 8 * * 1-5', 'Monday to Friday at 08:30'],
+    ['0 0 12 * * 0', 'every Sunday at 12:00'],
+    ['15 * * * *', 'every hour, at :15'],
+    [3000, 'every 3 s'],
+    ['0 6 1 * *', '0 6 1 * *'],
+    ['*/4 * * * * *', '*/4 * * * * *'],
+    ['0 6 * 1 *', '0 6 * 1 *'],
+    ['@daily', '@daily'],
+  ];
+  for (const [given, said] of words) assert.equal(when(given), said);
+});
+
+test('nodes are called by what tells them apart', () => {
+  const names = shortNames(['n1@h', 'n2@h', 'app@10.0.0.1', 'app@10.0.0.2', 'web@h', 'web@x']);
+  assert.deepEqual([...names.values()], ['n1', 'n2', '10.0.0.1', '10.0.0.2', 'web@h', 'x']);
+});
+
+test('of long names the ends stay, by which they differ', () => {
+  const names = ['payments-eu-central-1@h', 'web-frontend-7d9f8c6b5-20@h', 'web-frontend-7d9f8c6b5-21@h'];
+  assert.deepEqual(
+    [...shortNames(names).values()],
+    ['payments-eu-central-1', 'web-fron…-7d9f8c6b5-20', 'web-fron…-7d9f8c6b5-21'],
+  );
+});
+
+test('an address leads back to what was chosen', () => {
+  const chosen = { find: 'a & b', key: 'x=y' };
+  assert.deepEqual(readRoute(linkTo('store', chosen)), { view: 'store', chosen });
+  assert.deepEqual(readRoute('#nothing'), { view: 'cluster', chosen: {} });
+});
+
+test('the time within which a share was done lies between the bounds of its class', () => {
+  const bounds = [1, 10, 100];
+  assert.equal(within([], bounds, 0.5), null);
+  assert.equal(within([10, 0, 0, 0], bounds, 0.5), 0.5);
+  assert.equal(within([98, 0, 2, 0], bounds, 0.99), 55);
+  assert.equal(within([0, 0, 0, 4], bounds, 0.5), 150);
+});
+
+function answer(nowAtMs: number, counts: number, busyMs: number): ClusterAnswer {
+  const operations = [{ kind: 'put', count: counts, failed: 0, totalMs: 0, durations: [counts] }];
+  const threads = [{ thread: 0, processes: 1, heapUsedBytes: 5, busyMs, loopDelayMs: 1 }];
+  const figures = { nowAtMs, threads, peers: [], buckets: [{ bucket: 'b', operations }] } as unknown as NodeFigures;
+  const nodes = [{ node: 'n1', figures, silent: null, heardAtMs: nowAtMs }];
+  return { nowAtMs, nodes, boundsMs: [1] } as unknown as ClusterAnswer;
+}
+
+test('rates are made of counts, and a node that starts again counts anew', () => {
+  const history = new History();
+  for (const [atMs, counts, busyMs] of [
+    [0, 100, 0],
+    [2000, 120, 500],
+    [2000, 120, 500],
+    [4000, 5, 500],
+  ] as const)
+    history.add(answer(atMs, counts, busyMs));
+  const rates = history.moments.map((one) => one.rates?.put);
+  // what is told twice is the same, and no standstill
+  assert.deepEqual(rates, [undefined, 10, 10, 0]);
+  assert.deepEqual(
+    history.moments.map(({ busy }) => busy['n1']),
+    [undefined, 0.25, 0.25, 0],
+  );
+});
+
+test('one story: a loss that two nodes tell is one line, and so is a process that crashes again and again', () => {
+  const line = (kind: Happening['kind'], subject: string, atMs: number, text = ''): Happening => ({
+    ...{ kind, subject, atMs, text, number: atMs, isBad: true, stack: [], supervisor: null, child: null },
+  });
+  const node = (name: string, ...happened: Happening[]): ObservedNode =>
+    ({ node: name, figures: { happened }, silent: null, heardAtMs: 0 }) as unknown as ObservedNode;
+  const crashes = [1, 2, 3].map((i) => line('crash', 'mailer', i * 60_000, 'refused'));
+  const told = tellAll(
+    [
+      node('n1', line('down', 'n3', 500_000, 'reset'), ...crashes, line('child', 'billing', 180_100, 'ended: refused')),
+      node('n2', line('down', 'n3', 500_900, 'closed'), line('down', 'n3', 900_000, 'closed')),
+    ],
+    10,
+  );
+  assert.deepEqual(
+    told.map(({ kind, subject, times }) => [kind, subject, times]),
+    [
+      ['down', 'n3', 1],
+      ['down', 'n3', 1],
+      ['crash', 'mailer', 3],
+    ],
+  );
+});
+
+test('the size of a state is near what it takes, also when it is large, and a getter is not run', () => {
+  assert.ok(Math.abs(sizeOf('x'.repeat(1e6)) - 1e6) < 100);
+  const rows = Array.from({ length: 10_000 }, (_, i) => ({ id: i, name: 'somebody' }));
+  const size = sizeOf(rows);
+  assert.ok(size > 5e5 && size < 2e6, String(size));
+  const trap = Object.defineProperty({}, 'x', { get: () => assert.fail('run'), enumerable: true });
+  assert.ok(sizeOf(trap) > 0);
+  const circle: unknown[] = [];
+  circle.push(circle);
+  assert.ok(sizeOf(circle) > 0);
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  assert.ok(sizeOf({ proxy }) > 0);
+});
+
+test('the keys of a large dictionary are listed only now and then', () => {
+  const dictionary = Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`key ${i}`, i]));
+  const before = sizeOf(dictionary);
+  dictionary['one more'] = 1;
+  assert.equal(sizeOf(dictionary), before);
+  assert.ok(Array.from({ length: 60 }, () => sizeOf(dictionary)).some((size) => size > before));
+});
+
+test('many who ask at once cause one look, and what fails is looked at again', async () => {
+  const fresh = new Fresh(realEnv, 10_000);
+  let looks = 0;
+  const look = async (): Promise<number> => (looks += 1);
+  assert.deepEqual(await Promise.all([fresh.get('a', look), fresh.get('a', look), fresh.get('b', look)]), [1, 1, 2]);
+  assert.equal(await fresh.get('a', look), 1);
+  await assert.rejects(fresh.get('c', () => Promise.reject(new Error('no'))));
+  assert.equal(await fresh.get('c', look), 3);
+});
+
+test('what refers to each other is counted once', () => {
+  const players: object[] = [];
+  for (let i = 0; i < 8; i++) players.push({ players });
+  assert.ok(sizeOf(players) < 1000);
+});

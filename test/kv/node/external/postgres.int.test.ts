@@ -1,0 +1,116 @@
+/** Nodes in Postgres mode on a real server. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { kv, POSTGRES_SCHEMA, startQuorate, withLock, type Hold } from '../../../../kv/index.ts';
+import { Link } from '../../../faults/link.ts';
+import { hasReason } from '../../../kit/log.ts';
+import { freePort } from '../../../kit/ports.ts';
+import { PostgresServer, skipWithoutPostgres, urlAt } from '../../../kit/postgres.ts';
+import { WHOLE_FILE } from '../../../kit/programs.ts';
+import { until } from '../../../kit/wait.ts';
+import { describeExternalStore, startInstances, type Instance } from './store.ts';
+
+const skip = skipWithoutPostgres();
+const server = skip === false ? await PostgresServer.start(WHOLE_FILE) : (null as never);
+
+/** Resolves when the lock is held, which it stays until it is lost or the node stops. */
+function hold(on: Instance): Promise<Hold> {
+  return new Promise((resolve) => {
+    const keep = (lock: Hold): Promise<unknown> => (
+      resolve(lock),
+      new Promise((end) => lock.signal.addEventListener('abort', end))
+    );
+    on(() => withLock('lock', keep)).catch(() => undefined);
+  });
+}
+
+if (skip === false) describeExternalStore('Postgres mode', { postgres: server.url });
+
+test('a restart of the database costs no lock, and requests wait for it', { skip }, async (t) => {
+  const own = await PostgresServer.start(t);
+  const [a] = (await startInstances(t, 1, { postgres: own.url })) as [Instance];
+  const lock = await hold(a);
+  await own.stop();
+  await until(() => hasReason(a.quorate, 'backend_unavailable'));
+  assert.equal(a.quorate.health().ready, false);
+  await assert.rejects(
+    a(() => kv.set('key', 1, { timeoutMs: 50 })),
+    { code: 'no_quorum', outcome: 'not-applied' },
+  );
+  const written = a(() => kv.set('key', 2, { holding: lock }));
+  await own.resume();
+  assert.equal(await written, 2);
+  assert.equal(lock.signal.aborted, false);
+  assert.deepEqual(
+    a.log.entries.map(({ code }) => code),
+    ['node_started', 'backend_unavailable', 'backend_available'],
+  );
+});
+
+test(
+  'when the database goes back in time, holders lose their locks and tokens keep increasing',
+  { skip },
+  async (t) => {
+    const own = await PostgresServer.start(t);
+    const [a, b] = (await startInstances(t, 2, { postgres: own.url, leaseMs: 5000 })) as [Instance, Instance];
+    const restore = await own.backUp();
+    const former = await hold(a);
+    // An instance notices the loss only if it has seen a later state.
+    await b(() => kv.get('key'));
+    await restore();
+    const next = await hold(b);
+    assert.equal(former.signal.aborted, true);
+    assert.ok(next.token > former.token);
+    for (const { log } of [a, b])
+      assert.deepEqual(
+        log.all('backend_data_lost').map(({ level }) => level),
+        ['error'],
+      );
+  },
+);
+
+test('an idle instance makes at most four round trips a second', { skip }, async (t) => {
+  const link = await Link.open(Math.random);
+  link.leadTo(server.port);
+  const [a] = (await startInstances(t, 1, { postgres: urlAt(link.port) })) as [Instance];
+  t.after(() => link.close());
+  await hold(a);
+  const [startedMs, before] = [performance.now(), link.chunksSent];
+  await until(() => link.chunksSent >= before + 8);
+  assert.ok(performance.now() - startedMs >= 2000);
+});
+
+test('a user who may not create tables can use those of a migration', { skip }, async (t) => {
+  await server.query('CREATE SCHEMA migrated; CREATE USER app; ALTER USER app SET search_path = migrated');
+  await server.query(`SET search_path = migrated; ${POSTGRES_SCHEMA} GRANT USAGE ON SCHEMA migrated TO app;
+    GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA migrated TO app;
+    ALTER USER app SET default_transaction_isolation = serializable`);
+  const all = await startInstances(t, 2, { postgres: server.url.replace('test@', 'app@') });
+  await Promise.all(all.flatMap((on) => [1, 2, 3].map(() => on(() => kv.update<number>('n', (n) => (n ?? 0) + 1)))));
+  assert.equal(await all[0]?.(() => kv.get('n')), 6);
+  assert.deepEqual(
+    all.flatMap(({ log }) => log.all('backend_unavailable')),
+    [],
+  );
+});
+
+test('a start without a reachable database rejects, and does not reveal the password', async () => {
+  const postgres = `postgres://app:hunter2@127.0.0.1:${await freePort()}/app`;
+  await assert.rejects(startQuorate({ postgres, logger: false }), (error: Error & { code: string }) => {
+    assert.equal(error.code, 'backend_unavailable');
+    assert.match(error.message, /ECONNREFUSED/);
+    return !error.message.includes('hunter2');
+  });
+});
+
+test('options that do not apply to Postgres mode are refused', async () => {
+  const postgres = 'postgres://127.0.0.1/app';
+  const invalid = [
+    { dataDir: 'data' },
+    { locks: false },
+    { namespace: "a'b" },
+    { name: 'a@10.0.0.1' },
+    { postgres: 'db:5432' },
+  ];
+  for (const options of invalid) await assert.rejects(startQuorate({ postgres, ...options }), { code: 'badarg' });
+});

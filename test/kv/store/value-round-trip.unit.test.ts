@@ -1,0 +1,27 @@
+/** Values that are not read back as they were written. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { kv } from '../../../kv/index.ts';
+import { simulate } from '../../../kv/tools/testing/index.ts';
+import { float } from '../../../runtime/erlang/index.ts';
+
+test('a register with a whole float, or what is not equal to itself, is no match for whatever is expected', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      for (const value of [[float(10)], float(10), NaN, [NaN], -0, new Date(NaN)]) {
+        await kv.set('key', value);
+        assert.equal(await kv.compareAndSet('key', null, 'mine'), false, String(value));
+        assert.equal(await kv.compareAndSet('key', value, 'mine'), true, String(value));
+      }
+    }),
+  ));
+
+test('more regular expressions than are read back are refused', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const most = [new RegExp('a'.repeat(4096))];
+      await kv.set('key', most);
+      await assert.rejects(kv.set('key', [...most, /b/]), { code: 'invalid_value' });
+      assert.deepEqual(await kv.get('key'), most);
+    }),
+  ));

@@ -1,0 +1,42 @@
+/** Where nothing is lost a watch tells no gap. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { kv, PaxosKV, withLock } from '../../../../kv/index.ts';
+import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
+
+/** Values, and the kinds of other events, as n3 is told them from now on. */
+async function watchOnThird(cluster: TestCluster, what: unknown): Promise<readonly unknown[]> {
+  const told: unknown[] = [];
+  cluster.nodes[2].quorate.node.spawn(async () => {
+    for await (const event of PaxosKV.watch(what)) told.push(event.kind === 'value' ? event.value : event.kind);
+  });
+  await cluster.advance(1000);
+  return told;
+}
+
+for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
+  test(`the fence of a key that is not there, for ${JSON.stringify(what)}`, () =>
+    simulate({ seed: 1 }, async (cluster) => {
+      const told = await watchOnThird(cluster, what);
+      await cluster.nodes[0].run(() =>
+        withLock('stock', async (holding) => {
+          await holding.fence('apples');
+          await kv.set('apples', 1, { holding });
+        }),
+      );
+      await cluster.advance(20_000);
+      assert.deepEqual(told, [1]);
+    }));
+
+  for (const writers of [1, 2])
+    test(`${writers} writers who never pause, for ${JSON.stringify(what)}`, () =>
+      simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
+        const told = await watchOnThird(cluster, what);
+        const count = async (): Promise<void> => {
+          for (let i = 0; i < 2000; i++) await kv.set('apples', i);
+        };
+        await Promise.all(cluster.nodes.slice(0, writers).map((node) => node.run(count)));
+        await cluster.advance(1000);
+        assert.deepEqual([told.filter((one) => one === 'gap').length, told.length], [0, 2000 * writers]);
+      }));
+}

@@ -1,0 +1,133 @@
+/** Watches of large values: many of one key, and those at which nothing happens. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Feed, Learned, type Fed } from '../../../../kv/bucket/learner/learner.ts';
+import { Batches } from '../../../../kv/bucket/proposer/batches.ts';
+import { EventQueue } from '../../../../kv/store/watch/event-queue.ts';
+import { kv, PaxosKV } from '../../../../kv/index.ts';
+import type { Cell, RegisterRequest } from '../../../../kv/paxos/messages.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
+import { afterTurn, realEnv } from '../../../../runtime/env.ts';
+import { nameAtom } from '../../../../runtime/term/atom.ts';
+import { memoryKept } from '../../../kit/heap.ts';
+import { until } from '../../../kit/wait.ts';
+
+const KEY = { kind: 'key', key: 'k' } as const;
+const LARGE = 'x'.repeat(1e6);
+
+function learn(learned: Learned, round: number, value: string = LARGE): void {
+  const history: Cell['history'] = [{ epoch: 1, round, proposer: 1 }];
+  learned.learned('k', { live: true, value, history } as Cell);
+}
+
+test('a large value goes to a few watchers in each turn, and to none that has left', async () => {
+  const learned = new Learned(realEnv);
+  const sent: number[] = [];
+  const feeds = Array.from({ length: 100 }, (_, i) => new Feed(KEY, 10, () => sent.push(i)));
+  for (const feed of feeds) learned.add(feed);
+  learn(learned, 1);
+  await afterTurn(realEnv);
+  assert.ok(sent.length > 0 && sent.length <= 10, `${sent.length}`);
+  learned.delete(feeds[50] as Feed);
+  await until(() => sent.includes(99));
+  assert.equal(sent.length, 99);
+});
+
+test('a node that does not read holds up no other, and finds a gap behind what was kept for it', async (t) => {
+  t.mock.method(realEnv, 'setTimer', () => ({ cancel: () => undefined }));
+  let drain = (): void => undefined;
+  const drained = new Promise<void>((resolve) => (drain = resolve));
+  const learned = new Learned(realEnv, () => drained);
+  const [far, near]: [Fed[], Fed[]] = [[], []];
+  for (const all of [far, near]) {
+    const take = (list: readonly Fed[]): void => (all.push(...list), feed.taken(list.length));
+    const feed: Feed = new Feed(KEY, 1000, take, all === far ? nameAtom('far@h') : null);
+    learned.add(feed);
+  }
+  for (let round = 1; round <= 100; round++) {
+    learn(learned, round);
+    await afterTurn(realEnv);
+  }
+  await until(() => near.length === 100);
+  assert.equal(far.length, 2);
+  drain();
+  await until(() => far.at(-1)?.kind === 'gap');
+  assert.ok(far.length > 60 && far.length < 80, `${far.length}`);
+  assert.deepEqual(far.slice(0, -1), near.slice(0, far.length - 1));
+});
+
+test('a connection that others keep full still brings what is watched', async () => {
+  const learned = new Learned(realEnv, () => new Promise(() => undefined));
+  const far: Fed[] = [];
+  learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
+  for (let round = 1; round <= 7; round++) learn(learned, round, 'x'.repeat(180_000));
+  await until(() => far.length === 7);
+});
+
+test('a large value that stays is not read again, and a change that was not fed is still found', (t) =>
+  simulate({ nodes: 3 }, async (cluster) => {
+    const told: number[] = [];
+    const follow = async (): Promise<void> => {
+      for await (const event of PaxosKV.watch<string>('k')) if (event.kind === 'value') told.push(event.value.length);
+    };
+    await cluster.node('n1').run(() => kv.set('k', LARGE));
+    await cluster.node('n2').run(() => void follow());
+    await cluster.until(() => told.length === 1);
+    const { mock } = t.mock.method(Batches.prototype, 'add');
+    await cluster.advance(20_000);
+    assert.equal(mock.callCount(), 0);
+    t.mock.method(Learned.prototype, 'learned', () => undefined);
+    await cluster.node('n1').run(() => kv.set('k', 'small'));
+    await cluster.advance(7000);
+    assert.deepEqual(told, [1e6, 5]);
+  }));
+
+test('many small values for many watchers take turns too', async () => {
+  const learned = new Learned(realEnv);
+  let sent = 0;
+  for (let i = 0; i < 1000; i++) learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
+  for (let round = 1; round <= 100; round++) learn(learned, round, 'small');
+  await afterTurn(realEnv);
+  assert.ok(sent < 50_000, `${sent}`);
+  await until(() => sent === 100_000);
+});
+
+test('what waits for a reader who takes nothing is bounded in bytes', async () => {
+  const learned = new Learned(realEnv);
+  const queue = new EventQueue<number>(1000);
+  let [sent, queued] = [0, 0];
+  learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
+  for (let round = 1; round <= 100; round++) {
+    learn(learned, round);
+    await afterTurn(realEnv);
+  }
+  while (queue.push(++queued, LARGE.length) === undefined);
+  assert.deepEqual([sent, queued], [68, 68]);
+});
+
+test('the values of puts that have lost are not all kept for a watch', async () => {
+  const learned = new Learned(realEnv);
+  const offer = (key: string, value: string = LARGE): WeakRef<Cell> => {
+    const fast = { value } as Cell;
+    learned.add(new Feed({ kind: 'key', key }, 1, () => undefined));
+    learned.offered({ kind: 'prepare', key, fast } as RegisterRequest);
+    return new WeakRef(fast);
+  };
+  const small = offer('small', '');
+  const offers = Array.from({ length: 100 }, (_, i) => offer(`${i}`));
+  await afterTurn(realEnv);
+  memoryKept(); // which collects
+  const kept = offers.filter((one) => one.deref() !== undefined).length;
+  assert.ok(learned.isWatched && small.deref() !== undefined && kept > 0 && kept < 40, `${kept}`);
+});
+
+test('a lane that has sent little holds nothing back, however long the turn takes', async () => {
+  const learned = new Learned({ ...realEnv, yieldTurn: () => undefined });
+  let sent = 0;
+  learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
+  for (let round = 1; round <= 5; round++) {
+    learn(learned, round, 'x'.repeat(10_000));
+    await afterTurn(realEnv);
+  }
+  assert.equal(sent, 5);
+});

@@ -1,0 +1,135 @@
+/** Many watches on one thread leave it its turns, and do not ask the same many times. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LearnerServer } from '../../../../kv/bucket/learner/learner-server.ts';
+import { ProposerEngine } from '../../../../kv/bucket/proposer/proposer-engine.ts';
+import { kv, PaxosKV, startQuorate } from '../../../../kv/index.ts';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
+import { EventQueue } from '../../../../kv/store/watch/event-queue.ts';
+import { askTogether } from '../../../../kv/store/watch/together.ts';
+import { Tracks } from '../../../../kv/store/watch/tracks.ts';
+import { afterTurn, realEnv } from '../../../../runtime/env.ts';
+import { Next } from '../../../../supervisors/index.ts';
+import { freePort } from '../../../kit/ports.ts';
+import { until } from '../../../kit/wait.ts';
+
+async function follow(what: unknown, told: unknown[]): Promise<void> {
+  for await (const event of PaxosKV.watch(what)) told.push(event.kind === 'value' ? event.value : event.kind);
+}
+
+test('what is fed to many watches at once is taken in many turns', async (t) => {
+  const alone = {
+    clusterSize: 1,
+    dataDir: null,
+    bootstrap: 'new',
+    logger: false,
+    threads: 0,
+    epmd: { port: await freePort() },
+  } as const;
+  const quorate = await startQuorate({ name: 'alone@127.0.0.1', cookie: 'secret', ...alone });
+  t.after(() => quorate.stop());
+  await quorate.ready();
+  await kv.set('k', 1);
+  const told: unknown[] = [];
+  for (let i = 0; i < 100; i++) void follow('k', told);
+  await until(() => told.length === 100);
+  let [taken, inTurn, most] = [0, 0, 0];
+  t.mock.method(Tracks.prototype, 'take', () => {
+    if (inTurn === 0) setImmediate(() => (inTurn = 0));
+    most = Math.max(most, ++inTurn);
+    taken += 1;
+    for (const untilMs = performance.now() + 2; performance.now() < untilMs;);
+    return [];
+  });
+  await kv.set('k', 2);
+  await until(() => taken >= 100);
+  assert.ok(most <= 60, `${most}`);
+});
+
+for (const what of [{ key: 'k' }, { prefix: 'k' }])
+  test(`a hundred watches of ${JSON.stringify(what)} read its value a few times, and each has its own copy`, (t) =>
+    simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
+      await cluster.node('n1').run(() => kv.set('k', {}));
+      const { mock } = t.mock.method(ProposerEngine.prototype, 'run');
+      const told: unknown[] = [];
+      await cluster.node('n2').run(() => void Array.from({ length: 100 }, () => follow(what, told)));
+      await cluster.until(() => told.length === 100);
+      assert.equal(new Set(told).size, 100);
+      assert.ok(mock.callCount() < 10, `${mock.callCount()}`);
+    }));
+
+test('nobody gets an answer that was asked for before he came, nor suffers from the end of another', async () => {
+  const thread = {};
+  const answers: ((value: string | Promise<string>) => void)[] = [];
+  const stops = Array.from({ length: 6 }, () => new AbortController());
+  const ask = (): Promise<string> => new Promise((resolve) => answers.push(resolve));
+  const got = stops.map(({ signal }) => askTogether(thread, 'q', signal, ask).catch(() => 'failed'));
+  const answer = (value: string | Promise<string>): Promise<void> => (answers.shift()?.(value), afterTurn(realEnv));
+  stops[5]?.abort();
+  assert.equal(await got[5], 'failed');
+  await answer('old');
+  await answer(Promise.reject(new Error('its own')));
+  stops[2]?.abort();
+  await answer('cut short');
+  await answer('new');
+  assert.deepEqual(await Promise.all(got), ['old', 'failed', 'cut short', 'new', 'new', 'failed']);
+});
+
+for (const isFeeding of [true, false])
+  test(`a learner that does not answer in time is ${isFeeding ? 'kept while it feeds another watch' : 'given up'}`, (t) =>
+    simulate({ seed: 1, nodes: 2, clusterSize: 1 }, async (cluster) => {
+      const told: unknown[] = [];
+      await cluster.node('n2').run(() => void [follow('quiet', told), follow('busy', [])]);
+      await cluster.advance(1000);
+      const server = LearnerServer.prototype as unknown as {
+        onCall(request: unknown, from: unknown, state: unknown): unknown;
+      };
+      const { mock } = t.mock.method(server, 'onCall', (_request: unknown, _from: unknown, state: unknown) =>
+        Next.noreply(state),
+      );
+      for (let i = 0; i < 70; i++) {
+        if (isFeeding) await cluster.node('n1').run(() => kv.set('busy', i));
+        await cluster.advance(100);
+      }
+      mock.restore();
+      await cluster.advance(3000);
+      assert.equal(told.includes('gap'), !isFeeding);
+    }));
+
+test('a gap and a value that overfill a queue have both to be made up for', async () => {
+  const queue = new EventQueue<string>(1);
+  let hasSpace = false;
+  void queue.push('gap');
+  void queue.push('value')?.then(() => (hasSpace = true));
+  for (const expected of [false, true]) {
+    await queue.take();
+    assert.equal(hasSpace, expected);
+  }
+});
+
+test('what a first look has told is not told again by a feed that lags by several lives of the key', () =>
+  simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    await n1.run(() => Promise.all(Array.from({ length: 120 }, (_, i) => kv.set(`p${i}`, 0))));
+    const key = (await n1.run(() => PaxosKV.keys({ prefix: 'p' })))[50];
+    const told: unknown[] = [];
+    const watch = await n1.run(() => PaxosKV.watch({ prefix: 'p' }, { eventsMax: 20 })[Symbol.asyncIterator]());
+    const read = async (count: number): Promise<void> => {
+      for (let i = 0; i < count; i++) {
+        const next = await watch.next();
+        if (next.done !== true && next.value.kind === 'value' && next.value.key === key) told.push(next.value.value);
+      }
+    };
+    const write = async (value: number | null): Promise<void> => {
+      await n2.run(() => kv.update(key, () => value));
+      await cluster.advance(value === null ? 15_000 : 0); // until it is forgotten
+    };
+    await n1.run(() => read(1));
+    await cluster.advance(500);
+    for (const value of [null, 1, null, 2, 3]) await write(value);
+    await n1.run(() => read(55));
+    await write(null);
+    await n1.run(() => void read(1000).catch(() => undefined));
+    await cluster.advance(20_000);
+    assert.deepEqual(told, [3]);
+  }));

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { givenCookie } from '../../../../kv/tools/cli/cookie.ts';
+import { CommandError } from '../../../../kv/tools/cli/exit-codes.ts';
+import { withEnvironment } from '../../../../kv/node/settings.ts';
+import { badarg } from '../../../kit/errors.ts';
+
+const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
+
+function folderFor(test: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-cookie-'));
+  test.after(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+function refuses(fn: () => unknown, words: RegExp): void {
+  assert.throws(fn, (error) => error instanceof CommandError && error.exit === 'state' && words.test(error.message));
+}
+
+test('the arguments go before the environment, and its empty variables count as not set', (t) => {
+  const file = join(folderFor(t), 'secret');
+  writeFileSync(file, 'from-file\n', { mode: 0o444 });
+  const environment = { QUORATE_COOKIE: 'from-environment', QUORATE_COOKIE_FILE: file };
+  assert.equal(givenCookie({ cookie: 'given', cookieFile: undefined }, environment), 'given');
+  assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, environment), 'from-file');
+  assert.throws(() => givenCookie(NOT_GIVEN, environment), badarg({ condition: 'variable_and_file' }));
+  assert.equal(givenCookie(NOT_GIVEN, { ...environment, QUORATE_COOKIE_FILE: '' }), 'from-environment');
+  assert.equal(givenCookie(NOT_GIVEN, { ...environment, QUORATE_COOKIE: '' }), 'from-file');
+  assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE: '', QUORATE_COOKIE_FILE: '' }), null);
+});
+
+test('a given file that others can write, or that is not there, is refused', (t) => {
+  const file = join(folderFor(t), 'secret');
+  refuses(
+    () => givenCookie({ cookie: undefined, cookieFile: file }, {}),
+    /cannot read the cookie in \S+secret \(ENOENT/,
+  );
+  writeFileSync(file, 'secret');
+  chmodSync(file, 0o666);
+  refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /can write \S+secret: chmod go-w/);
+});
+
+test('the command takes any cookie that the library takes, as the two lines of openssl rand -base64 64', (t) => {
+  const file = join(folderFor(t), 'secret');
+  writeFileSync(file, 'first\nsecond\n', { mode: 0o600 });
+  const { cookie } = withEnvironment({}, { QUORATE_COOKIE_FILE: file });
+  assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, {}), cookie);
+  assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: file }), cookie);
+  writeFileSync(file, Buffer.alloc(32));
+  refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /holds no cookie/);
+  assert.throws(
+    () => withEnvironment({}, { QUORATE_COOKIE_FILE: file }),
+    badarg({ condition: 'variable_file_unusable', why: /is empty/ }),
+  );
+});
+
+test('a cookie that is given in the place of its file is not shown', () => {
+  refuses(() => givenCookie({ cookie: undefined, cookieFile: 'k9Zq/41x' }, {}), /^(?!.*k9Zq).*ENOENT/);
+});
+
+test('a file of the environment that cannot be used ends the command as one of the arguments does', (t) => {
+  refuses(
+    () => givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: join(folderFor(t), 'none') }),
+    /QUORATE_COOKIE_FILE.*ENOENT/,
+  );
+});

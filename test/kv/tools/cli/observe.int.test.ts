@@ -1,0 +1,28 @@
+/** `quorate observe`: the page beside a program that knows nothing of it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
+import type { ClusterAnswer, KeysAnswer } from '../../../../kv/node/dashboard/answers.ts';
+import { freePort } from '../../../kit/ports.ts';
+import { Machine } from './command.ts';
+
+test('it shows the nodes that run, not itself, until it is interrupted; a port that is taken has its exit code', async (context) => {
+  const machine = await Machine.create(context);
+  const node = machine.start(['node', '1', '--no-repl', '--cluster-size', '1']);
+  await node.until(/\[quorum:yes\]/);
+  const port = await freePort();
+  const observing = machine.start(['observe', '--json', '--serve', String(port)]);
+  const [, url = ''] = await observing.until(/"url":"(http:[^"]+)"/);
+  assert.equal(new URL(url).port, String(port));
+  const read = async <T>(path: string): Promise<T> => (await (await fetch(`${url}data/${path}`)).json()) as T;
+  const { nodes, seenFrom, status } = await read<ClusterAnswer>('cluster');
+  assert.deepEqual(
+    [nodes.map((one) => [one.node, one.silent]), seenFrom, status?.hasQuorum],
+    [[['n1@127.0.0.1', null]], 'n1@127.0.0.1', true],
+  );
+  assert.deepEqual(await read<KeysAnswer>('keys'), { bucket: 'PaxosKV', problem: null, total: 0, shown: [] });
+  const second = await machine.run(['observe', '--serve', String(port)]);
+  assert.deepEqual([second.status, second.stderr.includes(`:${port} `)], [EXIT_CODES.portInUse.code, true]);
+  observing.child.kill('SIGINT');
+  assert.equal((await observing.ended).status, 0);
+});

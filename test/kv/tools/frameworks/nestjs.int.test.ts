@@ -1,0 +1,104 @@
+/** The NestJS module and decorator in real Nest applications. Their jobs are fired by hand. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { Inject, Module, type INestApplicationContext, type Type } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Cron, CronExpression, ScheduleModule, SchedulerRegistry, type CronOptions } from '@nestjs/schedule';
+import { latestTick } from '../../../../kv/tools/frameworks/nestjs-ticks.ts';
+import { OncePerTick, QUORATE, QuorateModule } from '../../../../kv/tools/frameworks/nestjs.ts';
+import { kv, type Quorate } from '../../../../kv/index.ts';
+
+const ALONE = { dataDir: null, logger: false } as const;
+
+const BY_HAND = { disabled: true, waitForCompletion: true };
+
+async function startApp(t: TestContext, provider: Type): Promise<INestApplicationContext> {
+  @Module({ providers: [provider] })
+  class Feature {}
+  @Module({ imports: [Feature, QuorateModule.forRoot(ALONE), ScheduleModule.forRoot()] })
+  class App {}
+  const app = await NestFactory.createApplicationContext(App, { logger: ['error'], abortOnError: false });
+  t.after(() => app.close());
+  return app;
+}
+
+async function fireAll(app: INestApplicationContext): Promise<void> {
+  for (const job of app.get(SchedulerRegistry).getCronJobs().values()) await job.fireOnTick();
+}
+
+test('every module can inject the node, which runs until the application has shut down', async (t) => {
+  class Service {
+    @Inject(QUORATE) readonly quorate!: Quorate;
+    saved: unknown;
+    async onApplicationShutdown(): Promise<void> {
+      this.saved = await kv.update('key', () => 'saved');
+    }
+  }
+  const app = await startApp(t, Service);
+  const service = app.get(Service);
+  await service.quorate.ready();
+  await app.close();
+  assert.deepEqual([service.saved, service.quorate.node.isStopping], ['saved', true]);
+});
+
+test('a method runs once per tick in either decorator order, and always when it is called directly', async (t) => {
+  const runs: string[] = [];
+  const date = new Date('2100-01-01');
+  class Jobs {
+    readonly runs = runs;
+
+    @OncePerTick()
+    @Cron(date, BY_HAND)
+    above(): number {
+      return this.runs.push('above');
+    }
+
+    @Cron(date, BY_HAND)
+    @OncePerTick()
+    below(): void {
+      this.runs.push('below');
+    }
+  }
+  const apps = [await startApp(t, Jobs), await startApp(t, Jobs)] as const;
+  await Promise.all(apps.map(fireAll));
+  assert.deepEqual(runs.sort(), ['above', 'below']);
+  assert.equal(apps[0].get(Jobs).above(), 3);
+});
+
+test('the name option of @Cron identifies a job whose class has been renamed', async (t) => {
+  let runs = 0;
+  class Before {
+    @Cron(new Date('2100-01-01'), { ...BY_HAND, name: 'report' })
+    @OncePerTick()
+    run(): void {
+      runs++;
+    }
+  }
+  class After extends Before {}
+  for (const provider of [Before, After]) await fireAll(await startApp(t, provider));
+  assert.equal(runs, 1);
+});
+
+test('a timer that fires at any time before the next tick is attributed to its own tick', async (t) => {
+  const presets = 'yearly monthly weekly daily hourly minutely secondly weekdays weekends'.split(' ');
+  const expressions = [...Object.values(CronExpression), ...presets.map((name) => `@${name}`), '0 9 13 * fri'];
+  const zones: [CronOptions, string | undefined][] = [
+    [{}, undefined],
+    [{ timeZone: 'America/New_York' }, 'America/New_York'],
+    [{ utcOffset: 330 }, 'UTC+5:30'],
+  ];
+  class Jobs {
+    @Cron('* * * * *', { ...BY_HAND, name: 'job' })
+    run(): void {}
+  }
+  const job = (await startApp(t, Jobs)).get(SchedulerRegistry).getCronJob('job');
+  const CronTime = job.cronTime.constructor as new (source: string) => typeof job.cronTime;
+  for (const cronTime of expressions) {
+    for (const [options, zone] of zones) {
+      const after = (ms: number): number => new CronTime(cronTime).getNextDateFrom(new Date(ms), zone).toMillis();
+      const tickMs = after(Date.parse('2030-06-14T21:59:58Z'));
+      const ticks = [tickMs, tickMs + 40, after(tickMs) - 1].map((ms) => latestTick({ ...options, cronTime }, ms));
+      assert.deepEqual(ticks, [tickMs, tickMs, tickMs], `${cronTime} in ${zone}`);
+    }
+  }
+});

@@ -1,0 +1,115 @@
+/** What code finds on a simulated node is what it finds on a real one, on whatever machine the test runs. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import timers from 'node:timers/promises';
+import { simulate } from '../../../../kv/tools/testing/index.ts';
+import { Agent, Task } from '../../../../supervisors/index.ts';
+
+test('all timers have the time of the node', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      clearTimeout(+setTimeout(() => assert.fail('cleared'), 10));
+      const since = new Date();
+      assert.equal(since.constructor, Date);
+      let ticks = 0;
+      for await (const _ of timers.setInterval(1000)) if (++ticks === 3) break;
+      await timers.scheduler.wait(200);
+      await timers.scheduler.yield();
+      await timers.setImmediate();
+      assert.equal(Math.round((+new Date() - +since) / 100), 32);
+    }),
+  ));
+
+test('a stream runs four tasks at once', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      let begun = 0;
+      const work = (): Promise<number> => timers.setTimeout(100, begun++).then(() => begun);
+      for await (const first of Task.asyncStream('abcdefghi', work))
+        return assert.deepEqual(first, { kind: 'ok', value: 4 });
+    }),
+  ));
+
+test('until refuses a promise, and a run that a stop cuts short is node_down', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    await assert.rejects(cluster.until((async () => false) as never), { code: 'badarg' });
+    const run = cluster.node('n1').run((self) => self.receive());
+    await Promise.all([assert.rejects(run, { code: 'node_down' }), cluster.stop('n1')]);
+  }));
+
+test('an agent outlives a function that is sent to its name from another node, and what is no function', () =>
+  simulate({ nodes: 2 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    const name = { global: 'agent' };
+    const read = (): Promise<number> => Agent.get(name, (count: number) => count);
+    await n1.run(() => Agent.start(() => 41, { name }));
+    await n2.run(() => Agent.cast(name, () => 0));
+    await assert.rejects(n2.run(read), { code: 'badarg' });
+    for (const wrong of [42, { module: 'm' }, { module: 'm', exported: 'f', args: 1 }])
+      await assert.rejects(
+        n1.run(() => Agent.get(name, wrong as never)),
+        { code: 'badarg' },
+      );
+    await cluster.advance(1000);
+    assert.equal(await n1.run(read), 41);
+  }));
+
+for (const end of ['crash', 'stop'] as const)
+  test(`what nobody awaits fails the test also before a ${end} of its node`, async () => {
+    const ran = simulate({}, async (cluster) => {
+      await cluster.node('n1').run(() => void Promise.reject(new Error('a bug')));
+      await cluster[end]('n1');
+    });
+    await assert.rejects(ran, /a bug/);
+  });
+
+test('so does what a timer throws while a rejection is expected', async () => {
+  const work = (): Promise<void> => (setTimeout(() => assert.fail('a bug')), timers.setTimeout(100));
+  await assert.rejects(
+    simulate({ nodes: 1 }, ({ nodes: [n1] }) => assert.rejects(n1.run(work))),
+    /a bug/,
+  );
+});
+
+test('a seed that is no number is refused, and a DOMException is told with its seed', async () => {
+  const fail = (): void => AbortSignal.abort().throwIfAborted();
+  await assert.rejects(simulate({ seed: NaN }, fail), { code: 'badarg' });
+  await assert.rejects(simulate({ nodes: 1 }, fail), { name: 'AbortError', message: /This was seed 1/ });
+});
+
+test('time passes beside a process that never rests', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      const signal = AbortSignal.timeout(20);
+      for (let left = 3_000_000; !signal.aborted; left--) {
+        assert.ok(left > 0);
+        self.send(self.pid, 'again');
+        await self.receive();
+      }
+    }),
+  ));
+
+test('timers have the quirks of those of Node, and a stub of Date.now can be taken back', async () => {
+  await simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const fired: string[] = [];
+      setTimeout(() => fired.push('too long'), 2 ** 31);
+      setTimeout(() => fired.push('cleared'), 5)
+        .close()
+        .refresh();
+      await timers.setTimeout(50);
+      assert.deepEqual(fired, ['too long']);
+      for (const now of [() => 5, Date.now]) Date.now = now;
+    }),
+  );
+  assert.ok(Date.now() > 5);
+});
+
+test('a run that a crash has ended can be looked at later', () =>
+  simulate({}, async (cluster) => {
+    const waiting = cluster.node('n1').run((self) => self.receive());
+    await cluster.advance(100);
+    cluster.crash('n1');
+    await cluster.advance(60_000);
+    await assert.rejects(waiting, { code: 'node_down' });
+  }));
