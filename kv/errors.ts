@@ -1,7 +1,7 @@
 /**
  * Errors of the store, by code. `PaxosKV` gives them as results, everything else rejects with a StoreError. `outcome`
  * says whether the operation took effect: only what was certainly not done is safe to repeat blindly.
- * The table of the codes is in docs/errors.md.
+ * The table of the codes is in docs/reference/errors.md.
  *
  * What a change function throws rejects as it is: nothing was written.
  */
@@ -30,12 +30,12 @@ export type StoreErrorCode =
 
 export type OutcomeOfFailure = 'unknown' | 'applied' | 'not-applied';
 
-/** `code` and `outcome`: see docs/errors.md. */
+/** `code` and `outcome`: see docs/reference/errors.md. */
 export class StoreError extends QuorateError {
   declare readonly code: StoreErrorCode;
   readonly outcome: OutcomeOfFailure;
   /** Printed with the error: where its code is explained. */
-  readonly see: string = 'node_modules/quorate/docs/errors.md';
+  readonly see: string = 'node_modules/quorate/docs/reference/errors.md';
   constructor(code: StoreErrorCode, outcome: OutcomeOfFailure, message: string, options: QuorateErrorOptions = {}) {
     super(code, message, { ...options, details: { ...options.details, outcome } });
     this.name = 'StoreError';

@@ -1,6 +1,6 @@
 /**
  * The runtime's errors: each condition with its code and its message. `<name>` stands for a field of `details`.
- * `<copies>` is empty unless the library is loaded more than once. The codes are explained in docs/errors.md.
+ * `<copies>` is empty unless the library is loaded more than once. The codes are explained in docs/reference/errors.md.
  */
 export const RUNTIME_ERRORS = {
   // Arguments and options. The upper layers use these entries too.

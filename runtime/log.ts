@@ -10,7 +10,7 @@ export type { LogLevel } from './log-table.ts';
 
 const LINE_CHARACTERS_MAX = 20_000;
 
-/** The structured part of a log line. docs/logging.md lists the codes and their fields. */
+/** The structured part of a log line. docs/reference/log-codes.md lists the codes and their fields. */
 export interface LogFields {
   readonly code: string;
   /** The node that logs the line. */

@@ -1,7 +1,7 @@
 /**
  * The error classes of servers and supervisors. In OTP a failed call or start exits the caller, so `CallError` and
  * `StartError` carry an exit reason: a process that does not catch one exits with that reason.
- * The codes are explained in docs/errors.md.
+ * The codes are explained in docs/reference/errors.md.
  */
 import {
   addExplanation,

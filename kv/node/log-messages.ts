@@ -55,7 +55,7 @@ export interface HealthReasonFields extends StoreFailureFields, ConditionFields 
 export type NodeLogEvent = EventOf<NodeLogFields>;
 export type Log = (event: NodeLogEvent) => void;
 
-/** One reason why a node is not healthy. docs/logging.md lists the codes and their fields. */
+/** One reason why a node is not healthy. docs/reference/log-codes.md lists the codes and their fields. */
 export type HealthReason = EventOf<HealthReasonFields> & { readonly message: string };
 
 export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {

@@ -1,4 +1,4 @@
-/** docs/errors.md has every code that an error of the package can have, and none that there is not. */
+/** docs/reference/errors.md has every code that an error of the package can have, and none that there is not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
@@ -24,7 +24,7 @@ const TABLES: readonly ErrorTable[] = [
   REDIS_ERRORS,
   EXTERNAL_ERRORS,
 ];
-/** These codes belong to log lines, and docs/logging.md explains them. */
+/** These codes belong to log lines, and docs/reference/log-codes.md explains them. */
 const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table) => Object.keys(table)));
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
@@ -63,7 +63,7 @@ function codesIn(page: string): string[] {
 
 test('every code is explained, and every code that is explained can come', () => {
   const texts = readRepositoryTexts();
-  const page = texts.find(({ path }) => path === 'docs/errors.md')?.text ?? '';
+  const page = texts.find(({ path }) => path === 'docs/reference/errors.md')?.text ?? '';
   const sources = texts.filter(({ path }) => SOURCES.test(path));
   const codes = new Set([
     ...TABLES.flatMap((table) => Object.values(table).map(([code]) => code)),

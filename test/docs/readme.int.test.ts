@@ -30,7 +30,7 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cl
 const NOT_CODE = ['mermaid', 'text'];
 /** sql-fencing.int.test.ts runs the SQL of the guide to locks. */
 const isChecked = (path: string, language: string): boolean =>
-  !NOT_CODE.includes(language) && !(path === 'docs/locks.md' && language === 'sql');
+  !NOT_CODE.includes(language) && !(path === 'docs/guides/locks.md' && language === 'sql');
 const blocks = pages.flatMap(({ path, text }) =>
   withSetup(findBlocks(text).filter(({ language }) => isChecked(path, language))).map((block) => ({
     path,

@@ -1,4 +1,4 @@
-/** Runs the SQL recipe of docs/locks.md on a real Postgres, with a holder that is paused between its read and write. */
+/** Runs the SQL recipe of docs/guides/locks.md on a real Postgres, with a holder that is paused between its read and write. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ const ID = 7;
 const skip = skipWithoutPostgres();
 
 function documentedRecipe(): Recipe {
-  const page = readFileSync(join(repositoryRoot, 'docs/locks.md'), 'utf8');
+  const page = readFileSync(join(repositoryRoot, 'docs/guides/locks.md'), 'utf8');
   const blocks = findBlocks(page).filter(({ language }) => language === 'sql');
   const statements = blocks.flatMap(({ code }) => code.replaceAll(/--.*/g, '').match(/[^;]+;/g) ?? []);
   assert.equal(statements.length, 3);

@@ -18,7 +18,7 @@ function wordsOf(readme: string): string[] {
 }
 
 test("every word of the table is one that the protocol's messages explain", () => {
-  const words = wordsOf(read('docs/store.md'));
+  const words = wordsOf(read('docs/guides/key-value-store.md'));
   const header = read('kv', 'paxos', 'messages.ts').split('*/')[0] ?? '';
   const unexplained = words.filter((word) => !header.includes(word));
   assert.ok(words.length > 5);

@@ -45,7 +45,7 @@ export interface Run extends Tick, Claim {
 
 export const OUTCOMES = ['done', 'failed', 'skipped', 'missed', 'died', 'replaced'] as const;
 
-/** How a tick ended. docs/cron.md explains each outcome. */
+/** How a tick ended. docs/guides/cron.md explains each outcome. */
 export type Outcome = (typeof OUTCOMES)[number];
 
 export interface Past extends Tick {

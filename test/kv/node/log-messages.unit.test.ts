@@ -1,4 +1,4 @@
-/** The only test of the wording of log lines and health reasons. It also checks docs/logging.md against the tables. */
+/** The only test of the wording of log lines and health reasons. It also checks docs/reference/log-codes.md against the tables. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -301,8 +301,8 @@ function documented(section: string): string[] {
     .sort();
 }
 
-test('docs/logging.md lists every code with its level and fields', () => {
-  const page = readFileSync(join(repositoryRoot, 'docs/logging.md'), 'utf8');
+test('docs/reference/log-codes.md lists every code with its level and fields', () => {
+  const page = readFileSync(join(repositoryRoot, 'docs/reference/log-codes.md'), 'utf8');
   const [ofLines = '', ofReasons = ''] = page.split('## Health reasons');
   const entry = (code: string, words: readonly string[]): string => [code, ...words.toSorted()].join(' ');
   assert.deepEqual(documented(ofLines), lines.map(({ code, level, fields }) => entry(code, [level, ...fields])).sort());

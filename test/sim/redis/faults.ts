@@ -61,7 +61,7 @@ export class Faults {
   readonly #invariants: Invariants;
   readonly #isReckless: boolean;
   readonly #backups: Map<string, Files[]> = new Map();
-  /** The servers with stale files. No other server may restart until they vote again (docs/redis.md). */
+  /** The servers with stale files. No other server may restart until they vote again (docs/operations/redis.md). */
   readonly #stale: Set<string> = new Set();
   /** Until this time a request to add or remove a server may be in progress. */
   #resizingUntilMs = 0;
@@ -146,7 +146,7 @@ export class Faults {
     }
   }
 
-  /** Follows the rules for operators in docs/redis.md. */
+  /** Follows the rules for operators in docs/operations/redis.md. */
   #isAllowed(kind: FaultKind, address: string): boolean {
     const invariants = this.#invariants;
     const { addresses } = invariants;
