@@ -96,6 +96,7 @@ export {
 export { currentSelf, isThenable, runAs, runOutside } from './process/context.ts';
 export { isCleanExit, type ServerFace } from './process/crash.ts';
 export { createDeadError, ProcessError, reasonOf } from './process/exit.ts';
+export { unwrapSelf } from './process/targets.ts';
 export { assertAlive, givingWay, hurryTo, innerOf } from './process/internal-self.ts';
 export {
   aliasOf,

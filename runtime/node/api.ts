@@ -183,10 +183,10 @@ export function receive(...args: unknown[]): Promise<unknown> {
  * @throws with one argument `no_process` outside of a process
  */
 export function exit(reason: unknown): never;
-export function exit(pid: Pid, reason: unknown): void;
-export function exit(...args: [unknown] | [Pid, unknown]): void {
+export function exit(pid: Pid | Self, reason: unknown): void;
+export function exit(...args: [unknown] | [Pid | Self, unknown]): void {
   if (args.length === 1) self().exit(args[0]);
-  const [pid, reason] = args as [Pid, unknown];
+  const [pid, reason] = args as [Pid | Self, unknown];
   const caller = currentSelf();
   if (caller !== undefined) caller.exit(pid, reason);
   else scheduler().exit(nobodyOf(scheduler()), pid, givenReason(reason));
@@ -204,7 +204,7 @@ export function exit(...args: [unknown] | [Pid, unknown]): void {
  * cannot be reached or is lost.
  * @throws `no_process` outside of a process
  */
-export function link(pid: Pid): void {
+export function link(pid: Pid | Self): void {
   self().link(pid);
 }
 
@@ -217,7 +217,7 @@ export function link(pid: Pid): void {
  *
  * @throws `no_process` outside of a process
  */
-export function unlink(pid: Pid): void {
+export function unlink(pid: Pid | Self): void {
   self().unlink(pid);
 }
 
@@ -341,7 +341,7 @@ export function unalias(ref: Ref): boolean {
  *
  * @throws `badarg` when the name is taken, the process has a name or does not live
  */
-export function register(name: string | Atom, pid?: Pid): void {
+export function register(name: string | Atom, pid?: Pid | Self): void {
   scheduler().register(name, pid ?? self().pid);
 }
 
@@ -402,7 +402,7 @@ export function cancelTimer(timer: Ref): number | false {
  *
  * @throws `badarg` for a process of another node: monitor it instead
  */
-export function isAlive(pid: Pid): boolean {
+export function isAlive(pid: Pid | Self): boolean {
   return scheduler().isAlive(pid);
 }
 
@@ -416,6 +416,6 @@ export function isAlive(pid: Pid): boolean {
  *
  * @throws (rejects) `badarg` for a process of another node
  */
-export function processInfo(pid: Pid): Promise<ProcessInfo | undefined> {
+export function processInfo(pid: Pid | Self): Promise<ProcessInfo | undefined> {
   return scheduler().processInfo(pid);
 }

@@ -248,11 +248,11 @@ export class LocalNode {
     return this.scheduler.whereis(name);
   }
 
-  register(name: string | Atom, pid: Pid): void {
+  register(name: string | Atom, pid: Pid | Self): void {
     this.scheduler.register(name, pid);
   }
 
-  processInfo(pid: Pid): Promise<ProcessInfo | undefined> {
+  processInfo(pid: Pid | Self): Promise<ProcessInfo | undefined> {
     return this.scheduler.processInfo(pid);
   }
 
@@ -261,7 +261,7 @@ export class LocalNode {
     return this.#threads?.processes() ?? Promise.resolve(processList(this.scheduler));
   }
 
-  isAlive(pid: Pid): boolean {
+  isAlive(pid: Pid | Self): boolean {
     return this.scheduler.isAlive(pid);
   }
 

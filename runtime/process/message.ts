@@ -8,7 +8,8 @@ import { ImproperList } from '../term/opaque.ts';
 import { isPid, samePid, type Pid } from '../term/pid.ts';
 import { isRef, sameRef, type Ref } from '../term/ref.ts';
 import { isTagged, isTuple, Tuple, tuple2, type TupleOf } from '../term/tuple.ts';
-import type { RemoteName } from './self.ts';
+import type { RemoteName, Self } from './self.ts';
+import { unwrapSelf } from './targets.ts';
 
 /** What servers are asked and told comes in tuples that begin so. */
 export const GEN_CALL: Atom = nameAtom('$gen_call');
@@ -114,9 +115,9 @@ export function isOnlyFor(ref: Ref, match: object | null): boolean {
  * const { reason } = await self.receive(isExit(worker));
  * ```
  */
-export function isExit(pid?: Pid): (message: unknown) => message is ExitMessage {
+export function isExit(pid?: Pid | Self): (message: unknown) => message is ExitMessage {
   return (message): message is ExitMessage =>
-    message instanceof ExitMessage && (pid === undefined || samePid(message.pid, pid));
+    message instanceof ExitMessage && (pid === undefined || samePid(message.pid, unwrapSelf(pid)));
 }
 
 /**

@@ -24,6 +24,7 @@ import type {
   PlacedSpawnOptions,
   ProcessFunction,
   ProcessInfo,
+  Self,
   SendOptions,
   SendResult,
   SpawnOptions,
@@ -107,12 +108,12 @@ export class Process extends ProcessState implements InnerSelf {
     return before;
   }
 
-  link(pid: Pid): void {
+  link(pid: Pid | Self): void {
     this.#assertAlive('link');
     this.scheduler.relations.link(this, pid);
   }
 
-  unlink(pid: Pid): void {
+  unlink(pid: Pid | Self): void {
     this.#assertAlive('unlink');
     this.scheduler.relations.unlink(this, pid);
   }
@@ -134,8 +135,8 @@ export class Process extends ProcessState implements InnerSelf {
   }
 
   exit(reason: unknown): never;
-  exit(pid: Pid, reason: unknown): void;
-  exit(...args: [unknown] | [Pid, unknown]): void {
+  exit(pid: Pid | Self, reason: unknown): void;
+  exit(...args: [unknown] | [Pid | Self, unknown]): void {
     this.#assertAlive('exit');
     if (args.length === 1) throw new ProcessExit(givenReason(args[0]));
     this.scheduler.exit(this.pid, args[0] as Pid, givenReason(args[1]));
@@ -169,7 +170,7 @@ export class Process extends ProcessState implements InnerSelf {
     return this.scheduler.relations.unalias(this, alias);
   }
 
-  register(name: string | Atom, pid: Pid = this.pid): void {
+  register(name: string | Atom, pid: Pid | Self = this.pid): void {
     this.#assertAlive('register');
     this.scheduler.register(name, pid);
   }
@@ -252,13 +253,13 @@ export class Process extends ProcessState implements InnerSelf {
   }
 
   processInfo(): ProcessInfo;
-  processInfo(pid: Pid): Promise<ProcessInfo | undefined>;
-  processInfo(pid?: Pid): ProcessInfo | Promise<ProcessInfo | undefined> {
+  processInfo(pid: Pid | Self): Promise<ProcessInfo | undefined>;
+  processInfo(pid?: Pid | Self): ProcessInfo | Promise<ProcessInfo | undefined> {
     this.#assertAlive('processInfo');
     return pid === undefined ? this.info() : this.scheduler.processInfo(pid);
   }
 
-  isAlive(pid: Pid): boolean {
+  isAlive(pid: Pid | Self): boolean {
     this.#assertAlive('isAlive');
     return this.scheduler.isAlive(pid);
   }

@@ -20,8 +20,8 @@ import { callsTo, LocalCall, OF_REQUEST, type HeldMonitor, type ProcessState } f
 import { RefTable } from './ref-table.ts';
 import { ELSEWHERE, GONE } from './remote-delivery.ts';
 import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
-import type { AliasMode, DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName } from './self.ts';
-import { assertMonitorOptions, assertPid, createNoProcError, resolveTarget, toName } from './targets.ts';
+import type { AliasMode, DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName, Self } from './self.ts';
+import { assertMonitorOptions, toPid, unwrapSelf, createNoProcError, resolveTarget, toName } from './targets.ts';
 
 interface Home extends Places, Refs, Ways {
   isOwnNode(node: Atom, creation: number): boolean;
@@ -54,8 +54,8 @@ export class Relations {
 
   // Links
 
-  link(self: ProcessState, pid: Pid): void {
-    assertPid(pid, 'link');
+  link(self: ProcessState, target: Pid | Self): void {
+    const pid = toPid(target, 'link');
     const scheduler = this.#scheduler;
     const other = scheduler.find(pid);
     if (other === self) return;
@@ -79,8 +79,8 @@ export class Relations {
     if (step.send) scheduler.route(pid, { kind: 'link', from: self.pid, to: pid });
   }
 
-  unlink(self: ProcessState, pid: Pid): void {
-    assertPid(pid, 'unlink');
+  unlink(self: ProcessState, target: Pid | Self): void {
+    const pid = toPid(target, 'unlink');
     const scheduler = this.#scheduler;
     const key = scheduler.keyOf(pid);
     if (typeof key === 'number') {
@@ -145,7 +145,8 @@ export class Relations {
 
   // Monitors
 
-  monitor(self: ProcessState, target: MonitorTarget, options: MonitorOptions = {}): Ref {
+  monitor(self: ProcessState, given: MonitorTarget, options: MonitorOptions = {}): Ref {
+    const target = unwrapSelf(given);
     assertMonitorOptions(options);
     const scheduler = this.#scheduler;
     const asked = isPid(target) ? null : resolveTarget(scheduler, target);

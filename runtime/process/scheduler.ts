@@ -26,12 +26,12 @@ import type { Receiver } from './receiver.ts';
 import { Relations } from './relations.ts';
 import { createSolitude, ELSEWHERE, GONE, type Outside } from './remote-delivery.ts';
 import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
-import type { Destination, ProcessFunction, ProcessInfo, SpawnOptions } from './self.ts';
+import type { Destination, ProcessFunction, ProcessInfo, SpawnOptions, Self } from './self.ts';
 import { holdBack, sendAway, sendExit, sendToAlias, sendToName } from './send.ts';
 import type { ModuleLoader, ModuleTable } from './spawn/load-function.ts';
 import { Spawner } from './spawn/spawner.ts';
 import { ProcessTable } from './table.ts';
-import { assertPid, giveName, toName } from './targets.ts';
+import { toPid, unwrapSelf, giveName, toName } from './targets.ts';
 import { TimerQueue, type Timer } from './timers.ts';
 
 export interface SchedulerOptions {
@@ -159,15 +159,15 @@ export class Scheduler {
     return ref.word1 === this.#refBase ? ref.word0 : (ref.word1 - this.#refBase) * 2 ** 32 + ref.word0;
   }
 
-  isAlive(pid: Pid): boolean {
-    assertPid(pid, 'isAlive');
+  isAlive(target: Pid | Self): boolean {
+    const pid = toPid(target, 'isAlive');
     const place = this.locate(pid);
     if (place === ELSEWHERE) throw runtimeError('not_local', { operation: 'isAlive', target: pid.toString() });
     return place === this.thread ? this.find(pid) !== undefined : place !== GONE && this.outside.isAlive(pid);
   }
 
-  async processInfo(pid: Pid): Promise<ProcessInfo | undefined> {
-    assertPid(pid, 'processInfo');
+  async processInfo(target: Pid | Self): Promise<ProcessInfo | undefined> {
+    const pid = toPid(target, 'processInfo');
     const place = this.locate(pid);
     if (place === ELSEWHERE) throw runtimeError('not_local', { operation: 'processInfo', target: pid.toString() });
     if (place === GONE) return undefined;
@@ -176,9 +176,9 @@ export class Scheduler {
 
   // Names
 
-  register(name: Atom | string, pid: Pid): void {
+  register(name: Atom | string, target: Pid | Self): void {
     const asked = toName(name, 'register');
-    assertPid(pid, 'register');
+    const pid = toPid(target, 'register');
     giveName(this, asked, pid);
     const process = this.find(pid);
     if (process !== undefined) process.named = true;
@@ -224,12 +224,12 @@ export class Scheduler {
     } else sendToAlias(this, from, to, message, context);
   }
 
-  exit(from: Pid, to: Pid, reason: unknown): void {
-    sendExit(this, from, to, reason);
+  exit(from: Pid, to: Pid | Self, reason: unknown): void {
+    sendExit(this, from, toPid(to, 'exit'), reason);
   }
 
   sendAfter(from: Pid, delayMs: number, to: Destination, message: unknown): Ref {
-    return this.#delayed.sendAfter(from, delayMs, to, message);
+    return this.#delayed.sendAfter(from, delayMs, unwrapSelf(to), message);
   }
 
   cancelTimer(ref: Ref): number | false {

@@ -14,10 +14,10 @@ import type { TupleOf } from '../term/tuple.ts';
 export type RemoteName = TupleOf<readonly [Atom, Atom]>;
 
 /** Who can be sent to: a pid, a registered name of this node, a name of another node, or an alias. */
-export type Destination = Pid | Atom | string | RemoteName | Ref;
+export type Destination = Pid | Self | Atom | string | RemoteName | Ref;
 
 /** Who can be monitored. */
-export type MonitorTarget = Pid | Atom | string | RemoteName;
+export type MonitorTarget = Pid | Self | Atom | string | RemoteName;
 
 /** A predicate that knows the type of what it accepts. */
 export type Matcher<T> = (message: unknown) => message is T;
@@ -192,15 +192,15 @@ export interface Self {
   receive(options: ReceiveOptions): Promise<unknown>;
   receive<D>(options: ReceiveOrOptions<D>): Promise<unknown>;
 
-  link(pid: Pid): void;
-  unlink(pid: Pid): void;
+  link(pid: Pid | Self): void;
+  unlink(pid: Pid | Self): void;
   monitor(target: MonitorTarget, options?: MonitorOptions): Ref;
   demonitor(ref: Ref, options?: DemonitorOptions): boolean;
 
   /** Ends this process: throws, so that `finally` blocks run on the way out. */
   exit(reason: unknown): never;
   /** Sends an exit signal, Erlang's `exit(Pid, Reason)`. `'kill'`, `'normal'` and `'shutdown'` mean the atoms. */
-  exit(pid: Pid, reason: unknown): void;
+  exit(pid: Pid | Self, reason: unknown): void;
   /** Turns exit signals into messages `{'EXIT', Pid, Reason}`; returns the former setting. */
   trapExit(flag: boolean): boolean;
 
@@ -209,7 +209,7 @@ export interface Self {
   /** False when it was not an alias of this process. */
   unalias(alias: Ref): boolean;
 
-  register(name: string | Atom, pid?: Pid): void;
+  register(name: string | Atom, pid?: Pid | Self): void;
   unregister(name: string | Atom): void;
   whereis(name: string | Atom): Pid | undefined;
 
@@ -242,12 +242,12 @@ export interface Self {
   readonly messageQueueLen: number;
   /** About this process, or another of this node (undefined when it is not alive). Lists all its messages and links. */
   processInfo(): ProcessInfo;
-  processInfo(pid: Pid): Promise<ProcessInfo | undefined>;
+  processInfo(pid: Pid | Self): Promise<ProcessInfo | undefined>;
   /**
    * Whether a process of this node is alive, as far as can be seen now. What this one has sent to another thread may
    * still be on its way: the answer after that is whether `await self.processInfo(pid)` is undefined.
    */
-  isAlive(pid: Pid): boolean;
+  isAlive(pid: Pid | Self): boolean;
 
   /**
    * One `{nodedown, Node}` when the connection to the node ends, or at once when none can be made. Calls are

@@ -14,7 +14,7 @@ import type { Relations } from './relations.ts';
 import { ELSEWHERE, GONE, type Outside } from './remote-delivery.ts';
 import type { Places, Ways } from './scheduler-interfaces.ts';
 import type { Destination } from './self.ts';
-import { assertPid, DESTINATIONS, invalidTarget, isNameless, toName } from './targets.ts';
+import { DESTINATIONS, invalidTarget, isNameless, toName, unwrapSelf } from './targets.ts';
 
 interface Sender extends Places, Ways {
   readonly creation: number;
@@ -65,11 +65,11 @@ export function sendToName(scheduler: Sender, from: Pid, to: unknown, message: u
       const pid = scheduler.whereis(name);
       if (pid !== undefined) scheduler.send(from, pid, message, context);
     }
-  } else throw invalidTarget('send', 'destination', DESTINATIONS, to);
+  } else if (isPid(unwrapSelf(to))) scheduler.send(from, unwrapSelf(to) as Pid, message, context);
+  else throw invalidTarget('send', 'destination', DESTINATIONS, to);
 }
 
 export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown): void {
-  assertPid(to, 'exit');
   const target = scheduler.find(to);
   const place = scheduler.locate(to);
   if (target !== undefined) scheduler.relations.onExit(from, target, copyTerm(reason, 'reason'));

@@ -7,7 +7,7 @@ import { isPid, type Pid } from '../term/pid.ts';
 import { isTuple, tuple2 } from '../term/tuple.ts';
 import type { NameTable } from './names.ts';
 import { ELSEWHERE } from './remote-delivery.ts';
-import type { MonitorOptions, MonitorTarget, RemoteName } from './self.ts';
+import type { MonitorOptions, MonitorTarget, RemoteName, Self } from './self.ts';
 
 const MONITOR_ALIAS_MODES: readonly unknown[] = ['explicitUnalias', 'demonitor', 'replyDemonitor'];
 
@@ -28,7 +28,7 @@ interface Registrar {
   isAlive(pid: Pid): boolean;
 }
 
-export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, Pid>): AskedTarget {
+export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, Pid | Self>): AskedTarget {
   if (isAtom(target) || typeof target === 'string') {
     const name = toName(target, 'monitor');
     return { pid: scheduler.whereis(name) ?? null, node: null, object: tuple2(name, scheduler.nodeName) };
@@ -74,10 +74,18 @@ export function toName(name: Atom | string, what: string): Atom {
   throw invalidType(what, 'name', 'an atom or a string', name);
 }
 
-export function assertPid(pid: unknown, what: string): asserts pid is Pid {
-  if (!isPid(pid)) {
-    throw invalidTarget(what, 'pid', 'a pid', pid);
-  }
+/** Replaces a `Self` with its pid, and returns any other value unchanged. */
+export function unwrapSelf<T>(target: T | Self): T | Pid {
+  return typeof (target as Partial<Self> | null | undefined)?.receive === 'function'
+    ? (target as Self).pid
+    : (target as T);
+}
+
+/** Returns the pid that an argument stands for. @throws `badarg` unless the argument is a pid or a `Self` */
+export function toPid(target: Pid | Self, what: string): Pid {
+  const pid = unwrapSelf(target);
+  if (!isPid(pid)) throw invalidTarget(what, 'pid', 'a pid', pid);
+  return pid;
 }
 
 export function createNoProcError(what: string, pid: Pid): QuorateError {

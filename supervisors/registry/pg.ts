@@ -10,7 +10,7 @@
  *
  * Source: OTP 25, pg(3).
  */
-import { definedOf, innerOf, invalidType, nameAtom, tuple2, tuple3 } from '../../runtime/internal.ts';
+import { definedOf, innerOf, invalidType, nameAtom, tuple2, tuple3, unwrapSelf } from '../../runtime/internal.ts';
 import { isPid, isRef, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
 import { otpError } from '../errors.ts';
@@ -70,7 +70,12 @@ export class Pg {
    *
    * @throws `badarg` for processes of other nodes
    */
-  static async join(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<void> {
+  static async join(
+    group: unknown,
+    processes: Pid | Self | readonly (Pid | Self)[],
+    options?: PgOptions,
+  ): Promise<void> {
+    const pids = Array.isArray(processes) ? processes.map(unwrapSelf) : unwrapSelf(processes);
     const answer = await ask(options, tuple3(nameAtom('join_local'), group, pids));
     if (answer === OK) return;
     throw answer === NODE_MISMATCH
@@ -84,7 +89,12 @@ export class Pg {
    *
    * @throws `badarg`
    */
-  static async leave(group: unknown, pids: Pid | readonly Pid[], options?: PgOptions): Promise<boolean> {
+  static async leave(
+    group: unknown,
+    processes: Pid | Self | readonly (Pid | Self)[],
+    options?: PgOptions,
+  ): Promise<boolean> {
+    const pids = Array.isArray(processes) ? processes.map(unwrapSelf) : unwrapSelf(processes);
     if (![pids].flat().every(isPid)) throw invalidType('Pg.leave', 'pids', 'a pid or an array of pids', pids);
     return (await ask(options, tuple3(nameAtom('leave_local'), group, pids))) === OK;
   }

@@ -23,6 +23,7 @@ import {
   runProcess,
   scheduler,
   tuple2,
+  unwrapSelf,
 } from '../../runtime/internal.ts';
 import { isAtom, isPid, isTagged, type Atom, type Pid, type Self, type TupleOf } from '../../runtime/index.ts';
 import { ERROR } from '../atoms.ts';
@@ -186,7 +187,8 @@ export class Registry {
    * await Registry.keys('rooms', self.pid); // ['lobby']
    * ```
    */
-  static keys(registry: RegistryRef, pid: Pid, options?: CallerOptions): Promise<unknown[]> {
+  static keys(registry: RegistryRef, process: Pid | Self, options?: CallerOptions): Promise<unknown[]> {
+    const pid = unwrapSelf(process);
     return read(registry, options, ['keys', pid], (server) => server.keysOf(pid));
   }
 

@@ -46,7 +46,8 @@ declare const stateType: unique symbol;
 /** An agent's pid that knows the type of its state. */
 export type AgentPid<State> = Pid & { readonly [stateType]: State };
 /** Whom to ask; a name does not know its state's type, which then follows from the function. */
-export type AgentRef<State> = (Pid & { readonly [stateType]?: State }) | Exclude<DirectRef, Pid> | ViaName | GlobalName;
+export type AgentRef<State> =
+  (Pid & { readonly [stateType]?: State }) | Exclude<DirectRef, Pid> | Self | ViaName | GlobalName;
 /** What runs in the agent. */
 export type AgentFunction<State, Result> = ((state: State) => MaybePromise<Result>) | ModuleStart;
 

@@ -43,6 +43,7 @@ import {
   type MailMark,
   type PlainError,
   isOnOtherMachine,
+  unwrapSelf,
 } from '../../runtime/internal.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, renderOtpError, type CallErrorCode } from '../errors.ts';
@@ -268,7 +269,8 @@ function nodeOf(target: DirectRef): unknown {
 }
 
 /** The pid of a local name, or undefined when nobody has it; other references as they are. */
-export function locate(self: Self, server: DirectRef): DirectRef | undefined {
+export function locate(self: Self, given: DirectRef | Self): DirectRef | undefined {
+  const server = unwrapSelf(given);
   if (isPid(server)) return server;
   if (typeof server === 'string' || isAtom(server)) return self.whereis(server);
   if (!Array.isArray(server)) throw createNoServerError(server);
@@ -305,7 +307,7 @@ export function placeOfTarget(self: Self, target: DirectRef | undefined): Place 
 /** A server reference as it stands in an exit reason: names are atoms. */
 export function serverTerm(server: ServerRef): unknown {
   if (isKeptName(server)) return keptTerm(server);
-  return typeof server === 'string' ? nameAtom(server) : server;
+  return typeof server === 'string' ? nameAtom(server) : unwrapSelf(server);
 }
 
 /** A timeout as it stands in an exit reason. */
@@ -357,7 +359,7 @@ function describeFailed(
 
 export function describeServer(server: ServerRef): string {
   if (isTuple(server)) return `${textOf(server[0])} on ${textOf(server[1])}`;
-  return nameOf(isKeptName(server) && 'via' in server ? server.name : server);
+  return nameOf(isKeptName(server) && 'via' in server ? server.name : unwrapSelf(server));
 }
 
 /**

@@ -4,7 +4,7 @@
  * Nothing here but `Outcome` exists at run time.
  */
 import { givenReason } from '../../runtime/internal.ts';
-import type { Pid, TupleOf } from '../../runtime/index.ts';
+import type { Pid, TupleOf, Self } from '../../runtime/index.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
 
@@ -51,7 +51,7 @@ export type NameOfServer<Server> = ViaName & { readonly [serverType]: Server };
 export type SpecOfServer<Server> = ChildSpec & { readonly [serverType]: Server };
 
 /** Whom to call: a pid, a registered name of this node, `{Name, Node}`, or a name that a registry keeps. */
-export type ServerRef = DirectRef | ViaName | GlobalName;
+export type ServerRef = DirectRef | Self | ViaName | GlobalName;
 
 /** The server that a typed pid stands for, else `Otherwise`. */
 export type ServerOf<Ref, Otherwise> = Ref extends { readonly [serverType]: infer Server } ? Server : Otherwise;

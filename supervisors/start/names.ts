@@ -92,7 +92,7 @@ function refuseGlobal(name: unknown): never {
 }
 
 /** Whether a reference or name is kept by a registry. */
-export function isKeptName(ref: DirectRef | ViaName | GlobalName): ref is ViaName | GlobalName {
+export function isKeptName(ref: DirectRef | Self | ViaName | GlobalName): ref is ViaName | GlobalName {
   return !isPid(ref) && typeof ref === 'object' && (ref as unknown) !== null && ('via' in ref || 'global' in ref);
 }
 
@@ -122,12 +122,12 @@ export function whereisKept(ref: ViaName | GlobalName): Pid | undefined | Promis
 }
 
 /** Whether its registry names another process when that which has the name ends. */
-export function isRevived(ref: DirectRef | ViaName | GlobalName): boolean {
+export function isRevived(ref: DirectRef | Self | ViaName | GlobalName): boolean {
   return isKeptName(ref) && registryOf(ref).after !== undefined;
 }
 
 /** The next one to have the name; undefined when its registry gives none. */
-export function successorOf(ref: DirectRef | ViaName | GlobalName, gone: Pid): Pid | undefined | Promise<Pid> {
+export function successorOf(ref: DirectRef | Self | ViaName | GlobalName, gone: Pid): Pid | undefined | Promise<Pid> {
   return isKeptName(ref) ? registryOf(ref).after?.(keyOf(ref), gone) : undefined;
 }
 

@@ -143,7 +143,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
    *
    * @throws SupervisorError (rejects) `not_found`
    */
-  static terminateChild(supervisor: ServerRef, pid: Pid, options?: CallerOptions): Promise<void> {
+  static terminateChild(supervisor: ServerRef, pid: Pid | Self, options?: CallerOptions): Promise<void> {
     return Supervisor.terminateChild(supervisor, pid, options);
   }
 

@@ -15,7 +15,7 @@
  *
  * Source: OTP 25, supervisor(3).
  */
-import { definedOf, invalidType, nameAtom, textOf, tuple2 } from '../../runtime/internal.ts';
+import { definedOf, invalidType, nameAtom, textOf, tuple2, unwrapSelf } from '../../runtime/internal.ts';
 import { isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { ERROR, IGNORE } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
@@ -201,7 +201,7 @@ export class Supervisor<Args = SupervisorInit> {
    */
   static terminateChild(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<void> {
     return inProcess(options, 'Supervisor.terminateChild', CALLER_OPTIONS, async (self) =>
-      readOk('terminateChild', await ask(self, supervisor, tuple2(TERMINATE_CHILD, id))),
+      readOk('terminateChild', await ask(self, supervisor, tuple2(TERMINATE_CHILD, unwrapSelf(id)))),
     );
   }
 

@@ -1,6 +1,6 @@
 /** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
-import { isAtom, isPid, type Atom, type Pid } from '../../../runtime/index.ts';
-import { presentEnv } from '../../../runtime/internal.ts';
+import { isAtom, isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import { presentEnv, unwrapSelf } from '../../../runtime/internal.ts';
 import { findUnknownOption } from '../../errors.ts';
 import { accepted, encodeKey, invalid, isName, type Checked } from '../../key.ts';
 import type { Guard, Key } from '../../paxos/messages.ts';
@@ -54,7 +54,7 @@ export interface Lifetimes {
   /** Time to live: the key expires this many milliseconds after the call. It cannot be combined with `until`. */
   readonly ttlMs?: number;
   /** The key is deleted when this process exits. */
-  readonly pid?: Pid;
+  readonly pid?: Pid | Self;
   /**
    * The key goes when that node goes down or disconnects. Another node is asked first which run of it is meant. If it
    * cannot say within half a second, as an Erlang node, or `pid` is given too, only members that see it go know that
@@ -189,7 +189,8 @@ export function readKeysOptions(options: KeysOptions): Checked<ReadListing> {
 export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   const common = readCommon(options, OF_PUT);
   if (!common.ok) return common;
-  const { pid, node, key, holding } = options;
+  const { node, key, holding } = options;
+  const pid = unwrapSelf(options.pid);
   if (pid !== undefined && !isPid(pid)) return invalid('options.pid', 'pid must be a pid');
   const nodeName = isAtom(node) ? node.name : node;
   // a node that cannot be there has ended at once, and the key with it
