@@ -10,7 +10,7 @@
  * On the bucket's own thread a call costs no message; from another thread one there and one back.
  */
 import { presentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
-import type { Pid } from '../../runtime/index.ts';
+import { isAtom, type Atom, type Pid } from '../../runtime/index.ts';
 import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
@@ -142,11 +142,14 @@ function node<D = never>(
  *
  * ```ts
  * const jobs = await PaxosKV.keys({ prefix: 'job ', limit: 100 });
+ * const all = await PaxosKV.keys('MyBucket'); // short for { bucket: 'MyBucket' }
  * ```
  */
+function keys(bucket: string | Atom): Promise<unknown[]>;
 function keys(options?: KeysOptions & { readonly strict?: false }): Promise<unknown[]>;
 function keys(options: KeysOptions & { readonly strict: true }): Promise<KeysResult>;
-async function keys(options: KeysOptions = {}): Promise<unknown[] | KeysResult> {
+async function keys(given: KeysOptions | string | Atom = {}): Promise<unknown[] | KeysResult> {
+  const options: KeysOptions = typeof given === 'string' || isAtom(given) ? { bucket: given } : given;
   const read = readKeysOptions(options);
   if (!read.ok && isStrict(options)) return read;
   const { bucket, timeoutMs } = accepted('keys', read);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosKV, type PutOptions, type StoreError } from '../../../kv/index.ts';
 import { hasCode } from '../../../runtime/errors.ts';
+import { run, self as currentProcess } from '../../../runtime/index.ts';
 import { isDown } from '../../../runtime/process/message.ts';
 import { atom, nameAtom } from '../../../runtime/term/atom.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
@@ -79,6 +80,24 @@ test('bytes are another key than the string that they spell, and come back as by
   assert.ok(
     keys.includes(text) && keys.some((key) => key instanceof Uint8Array && bytes.every((b, i) => key[i] === b)),
   );
+});
+
+test('keys accepts the name of a bucket in place of the options', async () => {
+  const key = newKey();
+  await put(key, 1, {});
+  assert.ok((await PaxosKV.keys('PaxosKV')).includes(key));
+  assert.ok((await PaxosKV.keys(nameAtom('PaxosKV'))).includes(key));
+  assert.deepEqual(await PaxosKV.keys('Elsewhere'), []);
+});
+
+test('a key that is bound to self() is deleted when that process exits', async () => {
+  const key = newKey();
+  await run(async () => {
+    assertAnswer(await PaxosKV.put(key, 1, { pid: currentProcess() }), { ok: true, value: 1 });
+    const owner = await PaxosKV.pid(key);
+    assert.ok(owner.ok && currentProcess().pid.equals(owner.value));
+  });
+  await gone(key);
 });
 
 test('a get of nothing says not_found, or the default', async () => {
