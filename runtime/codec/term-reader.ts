@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { WireError } from '../errors.ts';
 import { atom, Atom, ATOM_CHARACTERS_MAX, isAtom, isKnownAtom, nameAtom, type AtomValue } from '../term/atom.ts';
+import { copyToBuffer } from '../term/copy.ts';
 import { rebuildError } from '../term/error-fields.ts';
 import { typedArrayClasses } from '../term/kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from '../term/map-keys.ts';
@@ -598,7 +599,7 @@ function readFun(reader: ByteReader, left: number): Fun {
     }
   }
   reader.spend(size); // once more for each fun around it
-  return new Fun(copyBytes(reader.bytes, start, end - start));
+  return new Fun(new Uint8Array(reader.bytes.subarray(start, end)));
 }
 
 function lookThrough(reader: ByteReader, end: number, left: number): void {
@@ -867,11 +868,7 @@ function readShortAscii(bytes: Uint8Array, start: number, length: number): strin
 
 function takeBytes(reader: ByteReader, start: number, length: number): Uint8Array {
   reader.spend(BYTES_OBJECT_BYTES);
-  return copyBytes(reader.bytes, start, length);
-}
-
-function copyBytes(bytes: Uint8Array, start: number, length: number): Uint8Array {
-  return Uint8Array.prototype.slice.call(new Uint8Array(bytes.buffer, bytes.byteOffset + start, length));
+  return copyToBuffer(reader.bytes.subarray(start, start + length));
 }
 
 /** The bitstring form: bytes when all bits count, as we send them. */

@@ -42,6 +42,16 @@ export function copyInner(value: unknown): unknown {
   }
 }
 
+/**
+ * Copies bytes into a `Buffer`. Erlang has one binary type, so every `Uint8Array` arrives as a `Buffer`. The copy does
+ * not use Node.js's shared pool, where a small value that is kept would retain the whole slab.
+ */
+export function copyToBuffer(bytes: Uint8Array): Buffer {
+  const copy = Buffer.alloc(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
 function copyPrimitive(value: unknown, root: string): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') assertSendable(value, root);
   return value;
@@ -120,7 +130,7 @@ function copyOther(value: object, left: number): unknown {
     case 'improperList':
       return copyImproperList(value as ImproperList, left);
     case 'bytes':
-      return new Uint8Array(value as Uint8Array);
+      return copyToBuffer(value as Uint8Array);
     case 'typedArray':
       return copyTypedArray(value as TypedArray);
     case 'date':

@@ -31,7 +31,7 @@ const text = fc.oneof(
   fc.array(fc.nat(0xffff), { maxLength: 5 }).map((units) => String.fromCharCode(...units)),
   fc.constantFrom('', '\ufeffmarked', '__proto__', 'constructor', 'x'.repeat(300), '日'.repeat(100)),
 );
-const bytes = fc.uint8Array({ maxLength: 40 });
+const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
 const integers = fc.oneof(
   fc.integer(),
   fc.maxSafeInteger(),

@@ -41,7 +41,7 @@ async function write(client: Registers, key: RegisterKey, value: unknown): Promi
 
 async function readsLatestWrite({ clients }: Store): Promise<void> {
   for (const client of clients) assert.equal(await client.read(KEY), null);
-  const values = [0, '', false, [1, 'two'], { nested: { bytes: new Uint8Array([0, 255]) } }, tuple(atom('ok'), 1.5)];
+  const values = [0, '', false, [1, 'two'], { nested: { bytes: Buffer.from([0, 255]) } }, tuple(atom('ok'), 1.5)];
   for (const [i, value] of values.entries()) {
     const { version } = await write(clients[i % 3] as Registers, KEY, value);
     for (const client of clients) assert.deepEqual(await client.read(KEY), { value, version });

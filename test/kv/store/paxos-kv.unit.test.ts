@@ -58,7 +58,7 @@ test('keys and values are any terms, equal keys are one key, and nobody shares w
     list: [1, 'two', tuple(atom('three'), 3n)],
     map: new Map([[1, 2]]),
     nothing: null,
-    bytes: new Uint8Array([1, 2]),
+    bytes: Buffer.from([1, 2]),
   };
   await put({ b: 1, a: key }, value, {});
   value.list.push('later');

@@ -25,3 +25,20 @@ test('more regular expressions than are read back are refused', () =>
       assert.deepEqual(await kv.get('key'), most);
     }),
   ));
+
+test('bytes come back as a Buffer, and a Buffer and a Uint8Array with the same content are one key', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await kv.set(Buffer.from('key'), { text: Buffer.from('hello'), array: Uint8Array.of(255) });
+      const value = await kv.get(new TextEncoder().encode('key'));
+      assert.deepEqual(value, { text: Buffer.from('hello'), array: Buffer.of(255) });
+    }),
+  ));
+
+test('a registered symbol is rejected as a key and as a value', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      await assert.rejects(kv.set(Symbol.for('x'), 1), { code: 'invalid_value' });
+      await assert.rejects(kv.set('key', Symbol.for('x')), { code: 'invalid_value' });
+    }),
+  ));

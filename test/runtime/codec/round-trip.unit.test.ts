@@ -258,14 +258,14 @@ test('a key named __proto__ is a property and not a prototype', () => {
 });
 
 test('a copy shares nothing that can change', () => {
-  const value = { list: [{ a: 1 }], bytes: new Uint8Array([1]), map: new Map([[1, [1]]]), date: new Date(5) };
+  const value = { list: [{ a: 1 }], bytes: Buffer.from([1]), map: new Map([[1, [1]]]), date: new Date(5) };
   const copy = copyTerm(value) as typeof value;
   value.list.push({ a: 2 });
   (value.list[0] as { a: number }).a = 9;
   value.bytes[0] = 9;
   value.map.get(1)?.push(2);
   value.date.setTime(9);
-  const expected = { list: [{ a: 1 }], bytes: new Uint8Array([1]), map: new Map([[1, [1]]]), date: new Date(5) };
+  const expected = { list: [{ a: 1 }], bytes: Buffer.from([1]), map: new Map([[1, [1]]]), date: new Date(5) };
   assert.deepStrictEqual(copy, expected);
 });
 

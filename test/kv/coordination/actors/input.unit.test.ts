@@ -75,7 +75,7 @@ const VALUES = {
   instance: new URL('http://localhost'),
   large: 'x'.repeat(257 * 1024),
   huge: 'x'.repeat(5 * 1024 * 1024),
-  binary: new Uint8Array(255 * 1024).fill(0xff),
+  binary: Buffer.alloc(255 * 1024, 0xff),
   rich: { date: new Date(5), map: new Map([[1, new Set(['a'])]]), big: 2n ** 70n, missing: undefined },
 };
 

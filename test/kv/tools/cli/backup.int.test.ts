@@ -46,7 +46,7 @@ const START_BUCKET = `await Bucket.startLink({ bucket: 'Orders' }); await PaxosK
 const LATER = Date.now() + 3_600_000;
 
 const FILL = `
-  await put(tuple(atom('binary'), 1n << 70n), new Uint8Array([0, 10, 255]));
+  await put(tuple(atom('binary'), 1n << 70n), Buffer.from([0, 10, 255]));
   await put('order', 1, { bucket: 'Orders' });
   await kv.set('session', 'anna', { until: ${LATER} });
   await put('chain0', 0, { key: 'session' });
