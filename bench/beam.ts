@@ -1,6 +1,6 @@
 /**
- * The BEAM as an anchor, when `erl` is installed. The snippets are compiled by erlc into a temporary folder first: what
- * `-eval` gets is interpreted, and many times slower.
+ * Runs Erlang code on the BEAM as a baseline, if `erl` is installed. The code is compiled with erlc first, because
+ * `-eval` interprets its argument and is many times slower.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 
 const execute = promisify(execFile);
 
-/** For `Variant.missing`. */
+/** Returns why the BEAM cannot be measured, or null if it can. */
 export function missingBeam(): string | null {
   const folders = (process.env['PATH'] ?? '').split(delimiter);
   const isThere = ['erl', 'erlc'].every((program) => folders.some((folder) => existsSync(join(folder, program))));
@@ -19,9 +19,9 @@ export function missingBeam(): string | null {
 }
 
 /**
- * Compiles `source`, a module `quorate_bench` whose `run/2` takes the number of rounds and the work of one round and
- * returns a list of microseconds, and runs it. Returns the microseconds of each round. `schedulers`: as many threads as
- * the machine has cores, as erl starts by default, or one; with one, many small processes are often faster.
+ * Compiles and runs `source`, and returns the microseconds of each round. The source is a module `quorate_bench` whose
+ * `run/2` takes the number of rounds and the work per round. `schedulers` selects one scheduler per core, which is the
+ * default of erl, or a single one, which is often faster for many small processes.
  */
 export async function runOnBeam(
   source: string,
@@ -37,14 +37,11 @@ export async function runOnBeam(
 
 export interface ErlangOptions {
   readonly options: readonly string[];
-  /** Added to the environment. */
+  /** Additional environment variables. */
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/**
- * Compiles the module `quorate_bench`, calls a function of it and returns the value, which is made of lists and
- * numbers.
- */
+/** Compiles the module `quorate_bench` and calls one of its functions. The result must consist of lists and numbers. */
 export async function runErlang(
   source: string,
   call: string,

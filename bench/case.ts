@@ -1,14 +1,14 @@
 /**
- * What a bench case is. A case has variants that do the same work by different means: ours, and the anchors it is
- * compared with. Each variant runs in a fresh process, several times, in an order that rotates; only ratios of one run
- * mean something, absolute figures drift.
+ * The types of a benchmark case. The variants of a case do the same work with quorate and with the baselines that it is
+ * compared to. Each variant runs several times, in a new OS process and in rotating order. Absolute figures drift, so
+ * compare only the figures of one run.
  *
- * A variant checks its own result and throws when it did not do the work.
+ * A variant checks its own result, and throws if it did not do the work.
  */
 
 export type Unit = 'per_s' | 'us' | 'bytes' | 'times' | 'count';
 
-/** How much work: tiny to see that it runs, or enough to be measured. */
+/** The size of the workload: tiny for a smoke test, or large enough to measure. */
 export class Size {
   readonly smoke: boolean;
 
@@ -26,7 +26,7 @@ export type Samples = Readonly<Record<string, readonly number[]>>;
 
 export interface Variant {
   readonly name: string;
-  /** Why it cannot run on this machine; null when it can. */
+  /** Returns why the variant cannot run on this machine, or null if it can. */
   readonly missing?: () => string | null;
   run(size: Size): Promise<Samples>;
 }
@@ -36,17 +36,17 @@ export interface Ratio {
   readonly figure: string;
   readonly of: string;
   readonly to: string;
-  /** The figure of `to`, when it has another name there. */
+  /** The name of the figure in `to`, if it differs. */
   readonly toFigure?: string;
 }
 
 export interface BenchCase {
-  /** Path-like: `process/spawn` is chosen by its name and by `process`. */
+  /** The command line selects `process/spawn` by its full name or by the prefix `process`. */
   readonly name: string;
   readonly about: string;
   readonly figures: Readonly<Record<string, Unit>>;
   readonly variants: readonly Variant[];
   readonly ratios?: readonly Ratio[];
-  /** How often each variant runs, each time in a new process; default 3. */
+  /** How many times each variant runs, each time in a new OS process. The default is 3. */
   readonly passes?: number;
 }

@@ -1,7 +1,6 @@
 /**
- * The process that one variant runs in: `child.js CASE VARIANT smoke|real`. Sends `{ samples }` or `{ error }` to its
- * parent. It ends when the parent goes away, and by itself when it has reported: what a variant left open does not
- * matter.
+ * The OS process that runs one variant: `child.js CASE VARIANT smoke|real`. It sends `{ samples }` or `{ error }` to
+ * its parent and exits, even if the variant left handles open. It also exits when the parent disconnects.
  */
 import { benchCases } from './cases/index.ts';
 import { Size, type Samples } from './case.ts';

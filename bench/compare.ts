@@ -1,6 +1,6 @@
 /**
- * Two reports side by side, by their ratios: absolute figures of different runs cannot be compared. A ratio has changed
- * when the quartiles of then and now do not meet.
+ * Compares two reports by their ratios, because absolute figures from different runs are not comparable. A ratio counts
+ * as changed if its interquartile ranges in the two reports do not overlap.
  */
 import type { RatioResult } from './harness.ts';
 import { nameRatio, significant, type Report } from './report.ts';
@@ -10,7 +10,7 @@ export interface RatioChange {
   readonly ratio: string;
   readonly before: number;
   readonly now: number;
-  /** now / before */
+  /** `now` divided by `before`. */
   readonly change: number;
   readonly changed: boolean;
 }
@@ -45,13 +45,13 @@ export function formatComparison(changes: readonly RatioChange[]): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** @throws Error saying what is wrong with the file */
+/** @throws if the text is not a report in the current format */
 export function readReport(text: string, file: string): Report {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    throw new Error(`${file} is not JSON; take a file that --json printed`, { cause });
+    throw new Error(`${file} is not JSON; use the output of --json`, { cause });
   }
   const report = value as Partial<Report> | null;
   if (report?.format !== 2 || !Array.isArray(report.cases))

@@ -1,6 +1,6 @@
 /**
- * Runs the variants of a case, each in a process of its own, pass after pass; the order rotates so that drift of the
- * machine meets all of them. A ratio is taken within each pass and summarized over the passes.
+ * Runs the variants of a case in several passes, each variant in its own OS process. The order rotates, so that changes
+ * in the machine's speed affect all variants. Ratios are computed within each pass and then summarized.
  */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +15,7 @@ export interface FigureResult extends Summary {
 export interface VariantResult {
   readonly name: string;
   readonly figures: Readonly<Record<string, FigureResult>>;
-  /** Why it did not run; null when it did. */
+  /** Why the variant did not run, or null if it ran. */
   readonly missing: string | null;
   readonly error: string | null;
 }
@@ -31,7 +31,7 @@ export interface CaseResult {
 
 export interface RunOptions {
   readonly smoke: boolean;
-  /** Told before each run of a variant. */
+  /** Called before each run of a variant. */
   onProgress(benchCase: BenchCase, variant: Variant, pass: number, passes: number): void;
 }
 
@@ -79,7 +79,7 @@ function summarizeFigures(passes: readonly Samples[], units: BenchCase['figures'
   return figures;
 }
 
-/** Null when a side of it did not run. */
+/** Returns null if one of the two variants did not run. */
 export function evaluateRatio(ratio: Ratio, samples: ReadonlyMap<string, readonly Samples[]>): RatioResult | null {
   const ours = samples.get(ratio.of) ?? [];
   const anchors = samples.get(ratio.to) ?? [];
@@ -110,7 +110,8 @@ function runInChild(caseName: string, variantName: string, smoke: boolean): Prom
       clearTimeout(timer);
       resolve(
         report ?? {
-          error: `ended (${signal ?? code}) without a result within ${VARIANT_TIMEOUT_MS} ms\n${output}`.trim(),
+          error:
+            `exited (${signal ?? code}) without a result; the time limit is ${VARIANT_TIMEOUT_MS} ms\n${output}`.trim(),
         },
       );
     });

@@ -1,6 +1,6 @@
 /**
- * `npm run bench`: measures, prints results to stdout and progress to stderr. Exit code 2 for a wrong command line, 1
- * when a variant failed.
+ * The entry point of `npm run bench`. It prints results to stdout and progress to stderr. The exit code is 2 for
+ * invalid arguments, and 1 if a variant failed.
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';

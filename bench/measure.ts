@@ -1,11 +1,11 @@
-/** Rates of work done in this process, by tinybench: each run is a batch, each sample the rate of one batch. */
+/** Measures throughput, latency and memory in this OS process. */
 import { Bench } from 'tinybench';
 import type { Size } from './case.ts';
 
 export const TIME_MS = 2000;
 const WARMUP_MS = 2000;
 
-/** Runs `batch`, which does `operations` operations, again and again; operations per second of each run. */
+/** Repeats `batch`, which performs `operations` operations, and resolves to the operations per second of each run. */
 export async function measureRate(
   size: Size,
   operations: number,
@@ -20,7 +20,7 @@ export async function measureRate(
     retainSamples: true,
     throws: true,
   });
-  // Always asynchronous to tinybench: it would call a plain function once more, to see what it returns.
+  // The task is async, because tinybench calls a plain function one extra time to inspect its result.
   bench.add('batch', async () => {
     await batch();
   });
@@ -32,10 +32,7 @@ export async function measureRate(
   return result.latency.samples.map((ms) => (operations * 1000) / ms);
 }
 
-/**
- * The same where each run must be timed from inside, such as latencies: microseconds of each of `count` runs after a
- * warm-up.
- */
+/** Warms up, and then resolves to the duration of each of `count` runs in microseconds. */
 export async function measureLatency(count: number, run: () => Promise<void>): Promise<number[]> {
   for (let i = 0; i < count; i++) await run();
   const samples: number[] = [];
@@ -47,19 +44,19 @@ export async function measureLatency(count: number, run: () => Promise<void>): P
   return samples;
 }
 
-/** Collects garbage when the process was started so that it can. */
+/** Forces a garbage collection. It requires `--expose-gc`. */
 export function collectGarbage(): void {
   const { gc } = globalThis as { gc?: () => void };
   if (gc === undefined)
-    throw new Error('start with --expose-gc: without collecting garbage first memory cannot be measured');
+    throw new Error('Measuring memory requires garbage collection. Start Node.js with --expose-gc.');
   gc();
   gc();
 }
 
-/** All memory of this thread that is in use, heap and beyond. */
+/** Returns the memory that this thread uses, on and off the heap. */
 export function usedBytes(): number {
   collectGarbage();
-  collectGarbage(); // the memory of buffers is given back beside the first one
+  collectGarbage(); // The memory of buffers is freed concurrently, so one collection is not enough.
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;
 }

@@ -1,4 +1,4 @@
-/** The command line: one table, from which both the parser and the usage come. */
+/** Parses the command line. The parser and the usage text share one table of options. */
 import { parseArgs } from 'node:util';
 
 const OPTIONS = {
@@ -25,7 +25,7 @@ export interface BenchOptions {
   readonly compare: string | null;
 }
 
-/** A wrong command line; the message says what would be right. */
+/** An invalid command line. The message lists the valid alternatives. */
 export class UsageError extends Error {}
 
 /** @throws UsageError */
@@ -68,7 +68,7 @@ function parse(args: readonly string[]): ReturnType<typeof parseTable> {
   }
 }
 
-// The return type is made of the table; only this file uses it.
+// The return type must match `OPTIONS`.
 function parseTable(args: readonly string[]): {
   values: {
     all?: boolean;
@@ -85,7 +85,7 @@ function parseTable(args: readonly string[]): {
   return parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true, strict: true });
 }
 
-/** Whether a case is among those asked for: by its name, or by the part before a slash. */
+/** Whether one of `names` is the name of the case, or its prefix before a slash. */
 export function isChosen(caseName: string, names: readonly string[]): boolean {
   return names.some((name) => caseName === name || caseName.startsWith(`${name}/`));
 }

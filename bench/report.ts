@@ -1,20 +1,20 @@
-/** Results as a table for people and as JSON for machines. Pure. */
+/** The report of a benchmark run, and the pure functions that format it as a table. */
 import type { Unit } from './case.ts';
 import type { CaseResult, FigureResult, RatioResult } from './harness.ts';
 
 export interface Report {
-  /** Grows when the shape changes. */
+  /** Incremented whenever the shape of the report changes. */
   readonly format: 2;
   readonly node: string;
   readonly cpus: number;
-  /** Programs that ran or wanted to run in the minute before, on average. */
+  /** The one-minute load average before the run. */
   readonly loadBefore: number;
   readonly smoke: boolean;
   readonly elapsedMs: number;
   readonly cases: readonly CaseResult[];
 }
 
-/** Whether others used so much of the machine that even ratios are doubtful. */
+/** Whether the machine was so busy that even ratios are unreliable. */
 export function isDisturbed({ loadBefore, cpus }: Pick<Report, 'loadBefore' | 'cpus'>): boolean {
   return loadBefore > cpus / 2;
 }
@@ -50,7 +50,7 @@ function formatCase(result: CaseResult): string[] {
   return lines;
 }
 
-/** Figures that end in the same `@level` stand on a line of their own. */
+/** Figures with the same `@level` suffix share a line. */
 function formatFigures(label: string, figures: Readonly<Record<string, FigureResult>>): string[] {
   const levels = new Map<string, string[]>();
   for (const [name, figure] of Object.entries(figures)) {
@@ -80,12 +80,12 @@ export function formatValue(value: number, unit: Unit): string {
   return `${significant(value)} /s`;
 }
 
-/** `spawn / beam rate: x 1.42 [1.40 .. 1.45]` */
+/** Returns a line such as `quorate / beam rate: x 1.42 [1.40 .. 1.45]`. */
 export function formatRatio(ratio: RatioResult): string {
   return `${nameRatio(ratio)}: x ${significant(ratio.median)} [${significant(ratio.low)} .. ${significant(ratio.high)}]`;
 }
 
-/** What tells a ratio from the others of its case. */
+/** Returns a name that is unique among the ratios of a case. */
 export function nameRatio({
   figure,
   of,

@@ -1,14 +1,14 @@
-/** Medians with their spread. Pure. */
+/** Pure functions for medians and quartiles. */
 
 export interface Summary {
   readonly median: number;
-  /** Quartiles: half of the samples lie between them. */
+  /** `low` and `high` are the first and third quartiles. */
   readonly low: number;
   readonly high: number;
   readonly samples: number;
 }
 
-/** The value below which that share of the sorted samples lies, interpolated. */
+/** Returns the interpolated quantile of the sorted samples. `share` is between 0 and 1. */
 export function quantileOf(sorted: readonly number[], share: number): number {
   if (sorted.length === 0) return NaN;
   const place = (sorted.length - 1) * share;

@@ -1,4 +1,4 @@
-/** For examples that show a cluster in one terminal: three nodes on this machine, each a program of its own. */
+/** Runs an example on a local cluster of three nodes in one terminal. Each node is an OS process. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startQuorate, type Quorate } from 'quorate';
 
-/** What one node does; `number` is 1, 2 or 3. */
+/** The work of one node. `number` is 1, 2 or 3. */
 type Work = (quorate: Quorate, number: number) => Promise<void>;
 
 /**
- * Does the work on all three at once, and ends when it is done everywhere. `main` is the URL of the example, which the
- * nodes run, too.
+ * Runs `work` on all three nodes concurrently, and resolves when all have finished. `main` is the URL of the example,
+ * which is forked once per node.
  */
 export async function onThreeNodes(main: string, work: Work): Promise<void> {
   const [, , number, cookie, dataDir] = process.argv;
@@ -28,7 +28,7 @@ export async function onThreeNodes(main: string, work: Work): Promise<void> {
   try {
     await Promise.all(done);
   } finally {
-    // not earlier: a node that stops would be missed by the others
+    // The nodes stop only now, because a node that is still working needs a quorum.
     for (const node of nodes) if (node.connected) node.disconnect();
     await ended;
     await rm(directory, { recursive: true });
@@ -54,8 +54,8 @@ async function runNode(number: number, cookie: string, dataDir: string, work: Wo
   process.exit();
 }
 
-/** It may be told to end before the others. */
+/** Resolves if the node exits cleanly, for example after SIGTERM, and rejects otherwise. */
 async function ending(node: ChildProcess): Promise<void> {
   const [code] = (await once(node, 'exit')) as [number | null];
-  if (code !== 0) throw new Error(`a node of the example ended early, with ${code}`);
+  if (code !== 0) throw new Error(`a node of the example exited early with code ${code}`);
 }

@@ -1,7 +1,4 @@
-/**
- * Calls of a server on the same thread: one caller, and a hundred at once. Each adds to a counter and gets its new
- * value.
- */
+/** Measures calls to a server on the same thread, with 1 and with 100 callers. Each call increments a counter. */
 import { LocalNode } from '../../runtime/index.ts';
 import { GenServer } from '../../supervisors/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';

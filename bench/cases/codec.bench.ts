@@ -1,4 +1,4 @@
-/** A small tuple to bytes and back, next to what Node has for that. */
+/** Measures encoding and decoding a small tuple, compared with `v8.serialize`. */
 import { deserialize, serialize } from 'node:v8';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
@@ -15,13 +15,14 @@ async function measureCodec(size: Size, value: unknown, thereAndBack: (value: un
   const rate = await measureRate(size, batch, () => {
     for (let i = 0; i < batch; i++) last = thereAndBack(value);
   });
-  if (!Array.isArray(last) || last.length !== 3 || last[1] !== 42) throw new Error(`came back as ${String(last)}`);
+  if (!Array.isArray(last) || last.length !== 3 || last[1] !== 42)
+    throw new Error(`the decoded value is ${String(last)}`);
   return { rate };
 }
 
 const term = tuple(atom('reply'), 42, 'hello');
 
-/** As a connection does it: many terms into one buffer, read in place. */
+/** Reuses one buffer and decodes in place, as a connection does. */
 function createKeptBuffer(): (value: unknown) => unknown {
   const writer = new TermWriter(4096);
   return (value) => {
@@ -33,18 +34,18 @@ function createKeptBuffer(): (value: unknown) => unknown {
 
 export const codecCase: BenchCase = {
   name: 'codec',
-  about: '{reply, 42, <<"hello">>} to bytes and back',
+  about: 'encode and decode {reply, 42, <<"hello">>}',
   figures: { rate: 'per_s' },
   variants: [
     { name: 'quorate, one buffer', run: (size) => measureCodec(size, term, createKeptBuffer()) },
     {
-      name: 'quorate, bytes of their own',
+      name: 'quorate, new buffers',
       run: (size) => measureCodec(size, term, (value) => decodeTerm(encodeTerm(value))),
     },
     { name: 'v8', run: (size) => measureCodec(size, ['reply', 42, 'hello'], (value) => deserialize(serialize(value))) },
   ],
   ratios: [
     { figure: 'rate', of: 'quorate, one buffer', to: 'v8' },
-    { figure: 'rate', of: 'quorate, bytes of their own', to: 'v8' },
+    { figure: 'rate', of: 'quorate, new buffers', to: 'v8' },
   ],
 };

@@ -1,11 +1,11 @@
-/** One process monitors a hundred thousand others, tells each to end, and waits for the last DOWN. */
+/** Measures process exits: one process monitors 100,000 others, stops them all and waits for the last DOWN message. */
 import { isDown, LocalNode, type Self } from '../../runtime/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
 
 const PROCESSES = 100_000;
 const ROUNDS = 10;
-/** Until all of them wait. */
+/** The time that the spawned processes get to reach their `receive`. */
 const SETTLE_MS = 20;
 
 async function exitsOurs(size: Size, implicitSelf: boolean): Promise<Samples> {
@@ -32,7 +32,7 @@ async function endAll(self: Self, count: number): Promise<number> {
   const isAnyDown = isDown();
   for (let i = 0; i < count; i++) {
     const message = await self.receive();
-    if (!isAnyDown(message)) throw new Error('a message that is no DOWN');
+    if (!isAnyDown(message)) throw new Error('received a message other than DOWN');
   }
   return performance.now() - start;
 }

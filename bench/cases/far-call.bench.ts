@@ -1,7 +1,4 @@
-/**
- * Calls of a server on another thread, and on a node that is another operating system process: one caller, and a
- * hundred at once.
- */
+/** Measures calls to a server on another thread, and on a node in another OS process, with 1 and with 100 callers. */
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { atom, LocalNode, tuple } from '../../runtime/index.ts';
 import { realEnv } from '../../runtime/internal.ts';
@@ -18,7 +15,7 @@ import { measureRate, TIME_MS } from '../measure.ts';
 const CALLS = 200;
 const MANY = 100;
 
-/** Rates with one caller and with many. */
+/** Measures the call rate with one caller and with many. */
 async function callBoth(node: LocalNode, server: ServerRef, size: Size): Promise<Samples> {
   const rate = (callers: number): Promise<number[]> => {
     const each = size.of(CALLS, 1);
@@ -89,7 +86,7 @@ calls(_, 0) -> ok;
 calls(Server, N) -> gen_server:call(Server, 1), calls(Server, N - 1).
 `;
 
-/** As many schedulers as the machine has cores. */
+/** The BEAM runs with one scheduler per core. */
 async function callBeam(size: Size, where: 'near' | 'far'): Promise<Samples> {
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   const calls = size.of(CALLS, 1);

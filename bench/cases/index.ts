@@ -1,4 +1,4 @@
-/** All cases, in the order they run. */
+/** Lists all benchmark cases in the order in which they run. */
 import type { BenchCase } from '../case.ts';
 import { actorCases } from './actors.bench.ts';
 import { callCases } from './call.bench.ts';

@@ -1,4 +1,4 @@
-/** What whoever writes notices when one of the three servers is killed. */
+/** Measures how writers are affected when one of three servers is killed. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { BenchCase, Samples, Size } from '../case.ts';
 import { DEFAULTS } from '../load/cluster.ts';
@@ -7,7 +7,7 @@ import { otherStores, startOurStore, type ReplicatedStore, type Store } from '..
 const WRITERS = 16;
 const BEFORE_MS = 2000;
 const AFTER_MS = 8000;
-/** Who waits longer for an answer gives up, and goes on with the next one. */
+/** A writer abandons a write after this long and continues with the next key. */
 const PATIENCE_MS = 1000;
 
 async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Promise<Samples> {
@@ -26,7 +26,7 @@ async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Pro
         lastMs = nowMs;
       } catch {
         errors += 1;
-        await pause(1); // whoever is refused at once does not ask a thousand times
+        await pause(1); // Avoids a busy loop while writes are rejected.
       }
     }
   };
@@ -48,7 +48,7 @@ async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Pro
   return { silence: [silenceMs * 1000], errors: [errors], lost: [lost] };
 }
 
-/** There may be no new leader yet. */
+/** Retries the read, because the store may not have a new leader yet. */
 async function getAtLast(store: Store, key: string): Promise<unknown> {
   const deadline = performance.now() + 20 * PATIENCE_MS;
   for (;;) {
@@ -64,7 +64,7 @@ async function getAtLast(store: Store, key: string): Promise<unknown> {
 async function inTime(answer: Promise<void>): Promise<void> {
   const timer = new AbortController();
   const late = pause(PATIENCE_MS, undefined, { signal: timer.signal }).then(() => {
-    throw new Error('no answer');
+    throw new Error('the write timed out');
   });
   try {
     await Promise.race([answer, late]);
@@ -77,8 +77,8 @@ async function inTime(answer: Promise<void>): Promise<void> {
 export const killedCase: BenchCase = {
   name: 'kv/killed',
   about:
-    'one of three servers is killed (the leader, if there is one) while 16 write: the longest time without an answer, ' +
-    'writes that were refused, and acknowledged ones that are gone',
+    'one of three servers is killed (the leader, if there is one) under 16 writers: the longest gap between replies, ' +
+    'failed writes, and lost acknowledged writes',
   figures: { silence: 'us', errors: 'count', lost: 'count' },
   variants: [
     { name: 'quorate', run: (size) => driveKill(size, () => startOurStore(DEFAULTS)) },

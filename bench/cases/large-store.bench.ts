@@ -1,4 +1,4 @@
-/** A store that holds much: its memory, a member that comes back to it, and the end of many keys at once. */
+/** Measures a large store: its memory, the restart of a member, and the deletion of many ephemeral keys at once. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxosKV, type PutOptions } from '../../kv/index.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
@@ -12,7 +12,7 @@ const FILLERS = 256;
 const WRITERS = 16;
 const USUAL_MS = 2000;
 
-/** Puts new keys as long as `goesOn` says; resolves to how many. */
+/** Puts new keys while `shouldContinue` returns true, and resolves to their number. */
 async function putWhile(
   goesOn: (count: number) => boolean,
   writers: number,
@@ -31,7 +31,7 @@ async function putWhile(
   return count;
 }
 
-/** How long it took, and how many small puts a millisecond were answered meanwhile. */
+/** Resolves to the duration of `work` and to the number of small puts per millisecond that completed meanwhile. */
 async function writeDuring(
   prefix: string,
   work: Promise<void>,
@@ -59,7 +59,7 @@ async function driveReturn(
   const each = (usedBytes() - before) / count;
   const usual = await writeDuring('before', pause(size.of(USUAL_MS, 50)));
   cluster.kill();
-  // to start a program is the bench's own pause
+  // Forking blocks this thread, so the pause measurement starts afterward.
   const restarted = cluster.restart();
   const endWatch = watchPauses();
   const back = await writeDuring('meanwhile', restarted);
@@ -85,7 +85,7 @@ async function driveEnd(size: Size): Promise<Samples> {
   );
   const startedMs = performance.now();
   cluster.kill();
-  // to list them all the time would be most of the work
+  // Poll a sample of the keys, because listing all of them repeatedly would dominate the measurement.
   for (let i = 0; i < count; i += 997) while ((await PaxosKV.get(`key ${i}`)).ok) await pause(10);
   let endedMs: number;
   do endedMs = performance.now();
@@ -97,26 +97,26 @@ async function driveEnd(size: Size): Promise<Samples> {
 const forAnHour = (): PutOptions => ({ until: Date.now() + 3_600_000 });
 
 /** A member on disk recovers from its own files. A member in memory needs a state transfer. */
-const ON_DISK = 'the same on disk';
+const ON_DISK = '1M keys, on disk';
 
 const returns: BenchCase['variants'] = [
-  { name: 'a million of 100 bytes', run: (size) => driveReturn(size, MILLION, 100) },
+  { name: '1M keys of 100 bytes', run: (size) => driveReturn(size, MILLION, 100) },
   { name: ON_DISK, run: (size) => driveReturn(size, MILLION, 100, { storage: 'disk' }) },
-  { name: 'the same, 20 ms apart', run: (size) => driveReturn(size, MILLION, 100, { roundTripMs: 20 }) },
-  { name: 'the same, each for an hour', run: (size) => driveReturn(size, MILLION, 100, {}, forAnHour) },
+  { name: '1M keys, 20 ms round trip', run: (size) => driveReturn(size, MILLION, 100, { roundTripMs: 20 }) },
+  { name: '1M keys with a TTL', run: (size) => driveReturn(size, MILLION, 100, {}, forAnHour) },
   {
-    name: 'the same, bound to a node',
+    name: '1M keys bound to a node',
     run: (size) => driveReturn(size, MILLION, 100, {}, () => ({ node: memberName(1) })),
   },
-  { name: '500 of 500 KB', run: (size) => driveReturn(size, 500, 500_000) },
+  { name: '500 keys of 500 KB', run: (size) => driveReturn(size, 500, 500_000) },
 ];
 
 export const largeStoreCases: readonly BenchCase[] = [
   {
     name: 'kv/large',
     about:
-      'memory for each key; a member is killed and started again: until it votes, what 16 writers get meanwhile of ' +
-      'their usual rate, and the longest pause of their node, also without its waits for a processor',
+      'memory per key; after a member is killed and restarted: the time until it votes, the relative throughput of ' +
+      '16 writers, and the longest event loop pause with and without waits for a CPU',
     figures: { each: 'bytes', votes: 'us', served: 'times', pause: 'us', own: 'us' },
     variants: returns,
     passes: 1,

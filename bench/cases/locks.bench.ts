@@ -1,4 +1,4 @@
-/** Locks on three OS processes, next to etcd, Postgres and Redlock. */
+/** Measures locks on three OS processes, compared with etcd, Postgres and Redlock. */
 import type { BenchCase, Samples, Size, Variant } from '../case.ts';
 import { Paxtor, withLock } from '../../kv/index.ts';
 import { atom, tuple } from '../../runtime/index.ts';
@@ -59,7 +59,7 @@ async function driveUpdates(size: Size, shape: ClusterShape, callers: number): P
   return rate;
 }
 
-/** A killed holder takes its server with it: there is one of them in a run. */
+/** Killing a holder also kills its node, so a run has only one `killed` sample. */
 async function driveHandOver(size: Size, start: Start, ending: Ending): Promise<Samples> {
   const service = await start();
   await service.warmUp?.(size.of(WARMUP_HAND_OVERS, 1));
@@ -82,13 +82,16 @@ async function driveContended(size: Size): Promise<Samples> {
       for (let replies = 0; replies < 3; replies++) grants += (await self.receive()) as number;
       return (grants * 1000) / (performance.now() - startMs);
     });
-  await measure(); // warm-up
+  await measure(); // The first measurement is a warm-up.
   const rate = [await measure()];
   await cluster.stop();
   return { rate };
 }
 
-/** How long one lock more takes when there are many, and until they are free. Another holder must not suffer. */
+/**
+ * Measures one more lock cycle while many locks are held, and the time to free them all. The surrounding `withLock`
+ * checks that this load does not cost another holder its lock.
+ */
 async function driveHeld(size: Size): Promise<Samples> {
   const cluster = await startCluster(IN_MEMORY);
   const count = size.of(HELD, 20);
@@ -141,7 +144,7 @@ export const lockCases: readonly BenchCase[] = [
   },
   {
     name: 'locks/released',
-    about: 'in memory, from the release by a holder in another process to the next one, who waits',
+    about: 'in memory, from the release by a holder in another OS process to the grant to a waiter',
     figures: { released: 'us' },
     variants: [
       { name: 'quorate', run: (size) => driveHandOver(size, ours, 'released') },
@@ -174,7 +177,7 @@ export const lockCases: readonly BenchCase[] = [
   {
     name: 'locks/held',
     about:
-      'in memory, a free lock is taken and given back while 100,000 others are held; from the end of their process until they are free',
+      'in memory, one lock cycle while 100,000 other locks are held, and the time to free those after their holder exits',
     figures: { more: 'us', freed: 'us' },
     variants: [{ name: 'quorate', run: driveHeld }],
     passes: 1,

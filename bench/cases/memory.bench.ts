@@ -1,4 +1,4 @@
-/** What a process that waits for its first message costs: all memory of it, heap and beyond, shared among many. */
+/** Measures the memory of an idle process, on and off the heap, averaged over many processes. */
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
@@ -9,10 +9,7 @@ const MANY = 1_000_000;
 
 const idle = async (self: Self): Promise<void> => void (await self.receive());
 
-/**
- * The most memory that the whole program had while so many processes were spawned and waited; then each gets a message,
- * and ends.
- */
+/** Measures the peak resident memory of the OS process while it spawns many idle processes. */
 async function memoryOfMany(size: Size, implicitSelf: boolean): Promise<Samples> {
   const node = await LocalNode.start({ threads: 0, implicitSelf });
   const count = size.of(MANY, 2000);
@@ -35,7 +32,7 @@ async function memoryOfMany(size: Size, implicitSelf: boolean): Promise<Samples>
 async function memoryOurs(size: Size, implicitSelf: boolean): Promise<Samples> {
   const node = await LocalNode.start({ threads: 0, implicitSelf });
   const count = size.of(PROCESSES, 5000);
-  // The first ones pay for what all share.
+  // Spawn some processes first, so that shared structures are not counted.
   for (let i = 0; i < 1000; i++) node.spawn(idle);
   await new Promise((resolve) => setImmediate(resolve));
   const before = usedBytes();
@@ -82,7 +79,7 @@ export const memoryCase: BenchCase = {
 export const millionCase: BenchCase = {
   name: 'process/million',
   passes: 2,
-  about: 'memory of the whole program, at its most, with a million idle processes',
+  about: 'peak resident memory with a million idle processes',
   figures: { resident: 'bytes' },
   variants: [
     { name: 'quorate', run: (size) => memoryOfMany(size, true) },

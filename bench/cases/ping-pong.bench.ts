@@ -1,4 +1,4 @@
-/** Two processes of one thread that answer each other with a number. A round trip is two messages. */
+/** Measures two processes on one thread that send a number back and forth. A round trip is two messages. */
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
@@ -41,7 +41,7 @@ async function askBatch(self: Self, other: Pid, trips: number): Promise<void> {
   batchDone();
 }
 
-/** The least that two asynchronous functions can do: each waits for a promise that the other settles. */
+/** The baseline: two async functions, each waiting for a promise that the other resolves. */
 async function pingPongBare(size: Size): Promise<Samples> {
   const trips = size.of(ROUND_TRIPS, 10);
   const rate = await measureRate(size, 2 * trips, async () => {

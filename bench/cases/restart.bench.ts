@@ -1,6 +1,4 @@
-/**
- * How long a supervisor takes to put a new server where one was killed: from the kill to the end of the new one's init.
- */
+/** Measures how long a supervisor takes to restart a killed server, from the kill to the `init` of the replacement. */
 import { Exit, LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { GenServer, Next, Supervisor, type InitResult } from '../../supervisors/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';
@@ -11,7 +9,7 @@ const RESTARTS = 1000;
 const INTENSITY = 1_000_000;
 const PERIOD_MS = 1000;
 
-/** Tells who it is, from its init. */
+/** Sends its pid from `init`. */
 class Reporting extends GenServer<number, never, unknown, unknown, Pid> {
   override init(to: Pid): InitResult<number> {
     this.self.send(to, this.self.pid);
@@ -29,7 +27,7 @@ async function restartOurs(size: Size, implicitSelf: boolean): Promise<Samples> 
     return measureLatency(size.of(RESTARTS, 3), async () => {
       self.exit(child, Exit.kill);
       const successor = await nextPid(self);
-      if (successor.equals(child)) throw new Error('the same process again');
+      if (successor.equals(child)) throw new Error('the server was not restarted');
       child = successor;
     });
   });

@@ -1,6 +1,6 @@
 /**
- * How the time of each structure grows when there is twice as much in it: about 2 where it is proportional, 4 where it
- * is quadratic. It is processor time, so that others on the machine matter less.
+ * Measures how the time of each workload grows when its size doubles. The factor is about 2 for linear growth and 4 for
+ * quadratic growth. It uses CPU time, which depends less on other load on the machine.
  */
 import { LocalNode } from '../../runtime/index.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
@@ -39,7 +39,7 @@ const names = Object.values(structures).flatMap((group) => Object.keys(group));
 
 export const scalingCase: BenchCase = {
   name: 'scaling',
-  about: 'time with twice as much of something / time with it',
+  about: 'growth of CPU time when the size of a workload doubles',
   figures: Object.fromEntries(names.map((name) => [`growth@${name}`, 'times'])),
   variants: Object.entries(structures).map(([name, group]) => ({ name, run: (size) => measure(size, group) })),
   passes: 1,

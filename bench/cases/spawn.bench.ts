@@ -1,4 +1,4 @@
-/** Processes that start, do next to nothing and end: a batch at a time, until the last one has run. */
+/** Measures spawning batches of processes that exit immediately. */
 import { LocalNode } from '../../runtime/index.ts';
 import { missingBeam, runOnBeam } from '../beam.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';

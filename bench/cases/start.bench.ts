@@ -1,4 +1,4 @@
-/** What a program waits for before it can use the store, with the package as users get it. */
+/** Measures how long an application waits before it can use the store, with the bundled package. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +38,7 @@ async function driveStarts(size: Size, threads: number): Promise<Samples> {
   if (!size.smoke) execFileSync(process.execPath, [STAGE, folder]);
   const program = join(folder, 'start.mjs');
   writeFileSync(program, programOf(size.smoke ? new URL('../../kv/index.js', import.meta.url).href : 'quorate'));
-  // for a free port: each program serves the names itself
+  // This only finds a free port. Each application then runs its own EPMD on it.
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   await epmd.close();
   const options = JSON.stringify({ ...ALONE, threads, epmd: { port: epmd.port } });
@@ -53,7 +53,7 @@ async function driveStarts(size: Size, threads: number): Promise<Samples> {
 
 export const startCase: BenchCase = {
   name: 'start',
-  about: 'a new program imports the package, starts a cluster of one until it is ready, and stops it',
+  about: 'a new OS process imports the package, starts a single-node cluster, and stops it',
   figures: { import: 'us', ready: 'us', stop: 'us' },
   variants: [
     { name: 'quorate', run: (size) => driveStarts(size, 1) },

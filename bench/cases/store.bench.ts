@@ -1,4 +1,7 @@
-/** Store operations on three OS processes, next to other stores and to the floor: the same I/O without any logic. */
+/**
+ * Measures store operations on three OS processes, compared with other stores and with the floor, which is the same I/O
+ * without any logic.
+ */
 import { PaxosKV } from '../../kv/index.ts';
 import type { BenchCase, Samples, Size, Variant } from '../case.ts';
 import {

@@ -1,6 +1,6 @@
 /**
- * What a process can have many of. Each function does a number of operations that grows with `n` while there are `n`
- * things, so that its time grows as `n` does where an operation costs the same however many there are.
+ * The workloads of the scaling case. Each performs O(n) operations on a structure with `n` items, so its time is linear
+ * in `n` if an operation takes constant time.
  */
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
 import { PartQueue } from '../../runtime/dist/part-queue.ts';
@@ -11,7 +11,7 @@ import { Pg, Registry, Supervisor, Task } from '../../supervisors/index.ts';
 import { callServer } from '../../supervisors/server/call.ts';
 
 export interface Structure {
-  /** The smaller number of things; the larger is twice that. */
+  /** The number of items in the smaller run. The larger run has twice as many. */
   readonly n: number;
   run(self: Self, n: number): Promise<void> | void;
 }
@@ -29,7 +29,7 @@ async function endAll(self: Self, pids: readonly Pid[]): Promise<void> {
   for (let left = refs.length; left > 0; left--) await self.receive(isAnyDown);
 }
 
-/** A number of messages that nobody takes yet. */
+/** Fills the mailbox with `n` messages. */
 function fill(self: Self, n: number): void {
   for (let i = 0; i < n; i++) self.send(self.pid, i);
 }
@@ -110,7 +110,7 @@ const ofMessages: Readonly<Record<string, Structure>> = {
       await drain(self, n);
     },
   },
-  'messages to one that waits for another, with a full mailbox': {
+  'selective receive with a full mailbox': {
     n: 50_000,
     async run(self, n) {
       const reader = self.spawn(async (own) => {
@@ -141,8 +141,8 @@ const ofMessages: Readonly<Record<string, Structure>> = {
       for (const alias of aliases) self.unalias(alias);
     },
   },
-  'large messages under way': { n: 1000, run: (_, n) => sendInParts(n, n) },
-  'large messages of one sender, with small ones between': { n: 1000, run: (_, n) => sendInParts(n, 1) },
+  'large messages in flight': { n: 1000, run: (_, n) => sendInParts(n, n) },
+  'large and small messages from one sender': { n: 1000, run: (_, n) => sendInParts(n, 1) },
 };
 
 function sendInParts(n: number, senders: number): void {
@@ -216,7 +216,7 @@ const ofGroups: Readonly<Record<string, Structure>> = {
   },
 };
 
-/** Those of a line are measured in one process. */
+/** The workloads of one group run in the same OS process. */
 export const structures: Readonly<Record<string, Readonly<Record<string, Structure>>>> = {
   processes: ofProcesses,
   messages: ofMessages,
@@ -224,7 +224,7 @@ export const structures: Readonly<Record<string, Readonly<Record<string, Structu
   groups: ofGroups,
 };
 
-/** Copied, encoded and decoded. */
+/** Copies, encodes and decodes a value. */
 function travel(value: unknown): void {
   decodeTerm(encodeTerm(copyTerm(value)));
 }

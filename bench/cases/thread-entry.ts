@@ -1,8 +1,8 @@
-/** Processes that the thread case starts on another thread, and the bare worker it is compared with. */
+/** The processes that the thread case spawns on another thread, and the plain worker that they are compared with. */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { type Pid, type Self } from '../../runtime/index.ts';
 
-/** Counts messages; tells `to` after every `count` of them. */
+/** Notifies `to` after every `count` messages. */
 export async function countMessages(self: Self, to: Pid, count: number): Promise<void> {
   for (;;) {
     for (let i = 0; i < count; i++) await self.receive();
@@ -14,7 +14,7 @@ export async function echoMessages(self: Self, to: Pid): Promise<void> {
   for (;;) self.send(to, await self.receive());
 }
 
-/** The same with nothing but a port. */
+/** Counts messages, or echoes them if `count` is 0, with only a message port. */
 function startBareWorker(count: number): void {
   let seen = 0;
   parentPort?.on('message', (message: unknown) => {

@@ -1,6 +1,5 @@
 /**
- * Small messages between two threads of a node, next to raw postMessage: a flood in one direction, and one message
- * there and back.
+ * Measures the throughput and the round-trip time of small messages between two threads, compared with `postMessage`.
  */
 import { Worker } from 'node:worker_threads';
 import { atom, LocalNode, tuple, type Self } from '../../runtime/index.ts';
@@ -27,7 +26,7 @@ async function flood(self: Self, size: Size): Promise<number[]> {
   const counter = await self.spawn(entry.href, 'countMessages', [self.pid, count], { thread: 1 });
   return measureRate(size, count, async () => {
     for (let i = 0; i < count; i++) self.send(counter, tuple(TICK, i));
-    if ((await self.receive()) !== count) throw new Error('not all of them arrived');
+    if ((await self.receive()) !== count) throw new Error('some messages did not arrive');
   });
 }
 
@@ -49,7 +48,7 @@ async function floodBare(size: Size): Promise<number[]> {
   const rate = await measureRate(size, count, async () => {
     const answer = nextMessage(worker);
     for (let i = 0; i < count; i++) worker.postMessage(['tick', i]);
-    if ((await answer) !== count) throw new Error('not all of them arrived');
+    if ((await answer) !== count) throw new Error('some messages did not arrive');
   });
   await worker.terminate();
   return rate;
@@ -72,7 +71,7 @@ function nextMessage(worker: Worker): Promise<unknown> {
 
 export const threadCase: BenchCase = {
   name: 'thread',
-  about: 'small messages between two threads, one way and there and back',
+  about: 'small messages between two threads, throughput and round trips',
   figures: { rate: 'per_s', trip: 'us' },
   variants: [
     { name: 'quorate', run: threadOurs },

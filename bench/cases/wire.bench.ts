@@ -1,4 +1,4 @@
-/** Two nodes in two OS processes on loopback: a message there and back, a flood one way, calls of a hundred callers. */
+/** Measures two nodes in two OS processes on loopback: round trips, one-way throughput, and calls from 100 callers. */
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { atom, LocalNode, tuple, type Self } from '../../runtime/index.ts';
@@ -17,7 +17,7 @@ const FLOOD = 20_000;
 const CALLERS = 100;
 const CALLS_EACH = 20;
 
-/** `threads` on both sides: 0 puts the program on the thread that owns the sockets, 1 on another. */
+/** `threads` applies to both nodes. With 0, the application shares its thread with the sockets. */
 async function wireOurs(size: Size, threads: number): Promise<Samples> {
   const peer = await forkPeer('dist-peer.js', [JSON.stringify({ threads, implicitSelf: false })]);
   const node = await LocalNode.start({
@@ -42,7 +42,7 @@ function roundTrips(self: Self, size: Size): Promise<number[]> {
   const echo = tuple(atom('echo'), atom(PEER_NAME));
   return measureLatency(size.of(TRIPS, 3), async () => {
     self.send(echo, tuple(self.pid, 1));
-    if ((await self.receive()) !== 1) throw new Error('another answer');
+    if ((await self.receive()) !== 1) throw new Error('unexpected reply');
   });
 }
 
@@ -53,7 +53,7 @@ function flood(self: Self, size: Size): Promise<number[]> {
   return measureRate(size, count, async () => {
     self.send(target, tuple(self.pid, count));
     for (let i = 0; i < count; i++) self.send(target, tuple(tick, i));
-    if ((await self.receive()) !== count) throw new Error('another answer');
+    if ((await self.receive()) !== count) throw new Error('unexpected reply');
   });
 }
 
@@ -149,7 +149,7 @@ async function wireBeam(size: Size): Promise<Samples> {
 
 export const wireCase: BenchCase = {
   name: 'wire',
-  about: 'two nodes in two OS processes: there and back, one way, GenServer.call with 100 callers',
+  about: 'two nodes in two OS processes: round trips, one-way throughput, GenServer.call with 100 callers',
   figures: { trip: 'us', rate: 'per_s', calls: 'per_s' },
   passes: 2,
   variants: [

@@ -1,6 +1,6 @@
 /**
- * The other end of bare TCP: answers a frame of number 0 at once, and counts the others: the last of a flood has number
- * 1. Reports its port.
+ * The server of the plain TCP baseline. It answers `ECHO` and `LAST` frames and ignores all others. It sends its port
+ * to its parent.
  */
 import { createServer, type AddressInfo } from 'node:net';
 import { FrameSocket } from './frames.ts';

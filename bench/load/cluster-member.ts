@@ -1,6 +1,6 @@
 /**
- * A further member of the cluster under load: `cluster-member.js NUMBER EPMD_PORT SHAPE DIRECTORY`. Reports its port
- * when it votes.
+ * A forked member of the benchmark cluster: `cluster-member.js NUMBER EPMD_PORT SHAPE DIRECTORY`. It sends its port to
+ * its parent when it is ready.
  */
 import { startMember, type ClusterShape } from './cluster.ts';
 

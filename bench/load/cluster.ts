@@ -1,6 +1,4 @@
-/**
- * A cluster of nodes, each an OS process of its own, for load: this process is the first node, the others are forked.
- */
+/** Starts a benchmark cluster with one OS process per node. This OS process is the first node, and forks the others. */
 import { join } from 'node:path';
 import { nameAtom } from '../../runtime/term/atom.ts';
 import { tuple } from '../../runtime/index.ts';
@@ -24,7 +22,7 @@ export interface ClusterShape extends Pick<
   'threads' | 'implicitSelf' | 'storage' | 'locks' | 'postgres'
 > {
   readonly members: number;
-  /** So much longer a message and its answer take. Only with `threads: 0`. */
+  /** The delay that is added to each round trip. It requires `threads: 0`. */
   readonly roundTripMs?: number;
   /** The forked nodes host the `Counter` actors, and each runs a `CountingServer` named `counter`. */
   readonly hasCounters?: boolean;
@@ -38,11 +36,11 @@ export const IN_MEMORY: ClusterShape = { ...ONE_THREAD, storage: 'memory' };
 
 export interface Cluster {
   readonly quorate: Quorate;
-  /** Has the second node put a value of its own under that key, at about the same time. */
+  /** Makes the second node put a different value under the key at about the same time. */
   contend(key: string): void;
-  /** Ends the second node at once, with whatever it holds. */
+  /** Kills the second node with SIGKILL. */
   kill(): void;
-  /** Starts it again, and resolves when it votes. */
+  /** Restarts the second node, and resolves when it votes. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -74,7 +72,7 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
   };
 }
 
-/** A member of the cluster; resolves when it votes. */
+/** Starts a member of the cluster, and resolves when it is ready. */
 export async function startMember(
   number: number,
   epmdPort: number,
@@ -110,7 +108,7 @@ export function memberName(number: number): string {
   return `bench${number}@127.0.0.1`;
 }
 
-/** All are connected, and none of them waits for anything. */
+/** Resolves when all members are connected and the status reports nothing to wait for. */
 function allSeated(quorate: Quorate, members: number): Promise<void> {
   const isSeated = (): boolean => quorate.status?.connected === members && quorate.status.waits.length === 0;
   return new Promise((resolve, reject) => {

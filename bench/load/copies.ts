@@ -1,6 +1,6 @@
 /**
- * The floor under a put of one round, which needs the votes of all three: each of three processes keeps the key in a
- * Map, and on disk if there is a folder. There are no ballots, no checks, no checksums and no timeouts.
+ * The lower bound for a one-round put, which needs all three votes. Each of three OS processes stores the key in a Map,
+ * and also on disk if a directory is given. There are no ballots, validation, checksums or timeouts.
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -8,7 +8,7 @@ import { realEnv } from '../../runtime/env.ts';
 import { openFolder } from '../../runtime/files.ts';
 import { forkPeer } from './fork-peer.ts';
 
-/** Takes lines of `key=value`, and says how many of them it has kept, in their order. */
+/** Returns a function that stores lines of `key=value` in order. `onKept` receives the number of newly stored lines. */
 export async function openCopy(
   folder: string | undefined,
   onKept: (count: number) => void,

@@ -1,4 +1,7 @@
-/** One of the two other processes of copies.ts: `copy-peer.js [FOLDER]`. Answers a byte for each line kept. */
+/**
+ * One of the two forked OS processes of copies.ts: `copy-peer.js [DIRECTORY]`. It replies with one byte per stored
+ * line.
+ */
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { openCopy } from './copies.ts';
 

@@ -1,4 +1,4 @@
-/** The server that the call cases call: adds, and answers the new value. */
+/** The server of the call cases. It adds the request to a counter and replies with the new value. */
 import { GenServer, Next, type Call, type CallResult, type From, type InitResult } from '../../supervisors/index.ts';
 
 export class CountingServer extends GenServer<number, Call<number, number>> {

@@ -1,6 +1,6 @@
 /**
- * The other node of the wire case, in a process of its own: `dist-peer.js [OPTIONS_JSON]`. Reports its port; its
- * processes are `echo` and `count`.
+ * The second node of the wire case, in its own OS process: `dist-peer.js [OPTIONS_JSON]`. It registers the processes
+ * `echo`, `count` and `counter`, and sends its port to its parent.
  */
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
 import { CountingServer } from './counting-server.ts';
@@ -15,7 +15,7 @@ async function echo(self: Self): Promise<void> {
   }
 }
 
-/** Gets `[from, howMany]`, then that many messages; then answers. */
+/** Receives `[from, howMany]` and then that many messages, and replies after the last one. */
 async function count(self: Self): Promise<void> {
   for (;;) {
     const [from, howMany] = (await self.receive()) as [Pid, number];

@@ -1,7 +1,4 @@
-/**
- * Load on something that answers: so many requests outstanding at all times, for a while; throughput and latencies of
- * what was completed.
- */
+/** A closed-loop load generator. It keeps a fixed number of requests in flight, and reports throughput and latency. */
 import type { Size } from '../case.ts';
 import { quantileOf, sortNumbers } from '../statistics.ts';
 
@@ -13,9 +10,9 @@ const WINDOWS = 6;
 const WINDOWS_MIN = 4;
 
 export interface Load {
-  /** Requests per second, a sample per window. */
+  /** Requests per second, with one sample per window. */
   readonly rate: readonly number[];
-  /** Microseconds. */
+  /** The median latency in microseconds. */
   readonly p50: number;
   readonly p99: number;
 }
@@ -65,8 +62,8 @@ function summarizeLoad(done: readonly Completed[], start: number, windowMs: numb
 }
 
 /**
- * The last window is not whole and does not count; one in which nothing was done counts as 0. A short run is one
- * window.
+ * Returns the rate of each complete time window, including windows without a completed request. A short run counts as a
+ * single window.
  */
 function ratesOf(done: readonly Completed[], start: number, windowMs: number): number[] {
   const elapsedMs = (done.at(-1)?.at ?? start) - start;

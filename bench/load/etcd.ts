@@ -9,11 +9,11 @@ import { freePort } from './redis.ts';
 const READY_TIMEOUT_MS = 20_000;
 
 export function missingEtcd(): string | null {
-  return spawnSync('etcd', ['--version']).status === 0 ? null : 'there is no etcd';
+  return spawnSync('etcd', ['--version']).status === 0 ? null : 'etcd is not installed';
 }
 
 export interface Etcd {
-  /** Knows all members that are running. */
+  /** A client for all running members. */
   readonly client: Etcd3;
   killLeader(): Promise<void>;
   stop(): void;

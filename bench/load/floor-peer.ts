@@ -1,6 +1,6 @@
 /**
- * One of the two other processes of the floor: answers each frame with one of the same number. Reports its port to its
- * parent.
+ * One of the two forked OS processes of floor.ts. It answers each frame with a frame of the same number, and sends its
+ * port to its parent.
  */
 import { createServer, type AddressInfo } from 'node:net';
 import { REPLY_BYTES } from './floor.ts';

@@ -1,6 +1,6 @@
 /**
- * The floor under agreement of three processes: rounds over bare sockets without any logic. A round sends a frame to
- * both others and is over with the first answer, which with one's own vote is a majority.
+ * The lower bound for consensus among three OS processes: rounds over plain sockets, without any logic. A round sends a
+ * frame to both peers and ends with the first reply, which forms a majority with the sender's own vote.
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -8,13 +8,13 @@ import type { Request } from './drive.ts';
 import { forkPeer, type Peer } from './fork-peer.ts';
 import { FrameSocket } from './frames.ts';
 
-/** About what a prepare or an accept with a short key and value takes. */
+/** The approximate size of a Prepare or an Accept with a short key and value. */
 export const REQUEST_BYTES = 64;
 export const REPLY_BYTES = 32;
 
 export interface Floor {
   round(): Promise<void>;
-  /** Kills one of the others, and resolves when the system has told that its connection is closed. */
+  /** Kills one peer, and resolves when its connection has closed. */
   kill(): Promise<void>;
   stop(): void;
 }
@@ -46,7 +46,7 @@ export async function startFloor(): Promise<Floor> {
   };
 }
 
-/** As many rounds after each other as a put would need. */
+/** Returns a request that performs the given number of rounds in sequence. */
 export function createRounds(floor: Floor, rounds: number): Request {
   return async () => {
     for (let round = 0; round < rounds; round++) await floor.round();

@@ -1,9 +1,9 @@
-/** Where servers keep their files while they are measured: all on the same disk. */
+/** Creates the data directories of the measured servers, all on the same disk. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** It is removed at the end of this process. */
+/** The directory is removed when this OS process exits. */
 export function createFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));

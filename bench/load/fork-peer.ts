@@ -1,7 +1,4 @@
-/**
- * Starts a program of this folder as the other side of a measurement and waits for the port that it reports. It ends
- * with its parent.
- */
+/** Forks a script from this directory and waits for it to report its port. The script exits with its parent. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';

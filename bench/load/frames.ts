@@ -1,6 +1,6 @@
 /**
- * Length-prefixed frames on a socket, nothing more: what any protocol of small messages has to do at least. All frames
- * of a turn of the event loop leave in one write.
+ * Length-prefixed frames on a socket, which is the minimum work for any protocol of small messages. All frames of one
+ * event loop turn are sent in one write.
  */
 import type { Socket } from 'node:net';
 
@@ -14,7 +14,7 @@ export class FrameSocket {
   #armed = false;
   #rest: Buffer | null = null;
 
-  /** `onFrame` gets each frame's number: its first four bytes after the length. */
+  /** `onFrame` receives the number of each frame, which is in the four bytes after the length. */
   constructor(socket: Socket, onFrame: (number: number) => void) {
     this.#socket = socket;
     this.closed = new Promise((resolve) => socket.once('end', resolve));
@@ -22,7 +22,7 @@ export class FrameSocket {
     socket.on('data', (chunk: Buffer) => this.#onChunk(chunk, onFrame));
   }
 
-  /** Sends a frame of so many bytes that begins with a number. */
+  /** Sends a frame of `bytes` bytes that starts with `number`. */
   send(number: number, bytes: number): void {
     if (this.#used + 4 + bytes > this.#buffer.length) this.#flush();
     this.#buffer.writeUInt32BE(bytes, this.#used);

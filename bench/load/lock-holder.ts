@@ -1,4 +1,6 @@
-/** On every node of a cluster under load: takes locks for others, who measure how they get them from it. */
+/**
+ * Processes on every node of a benchmark cluster that acquire locks on request, for the handoff and contention cases.
+ */
 import { nameAtom, type Atom } from '../../runtime/term/atom.ts';
 import type { Pid, Self } from '../../runtime/index.ts';
 import { Paxtor, withLock, type LockOptions, type Quorate } from '../../kv/index.ts';
@@ -8,7 +10,7 @@ export const HOLDER: Atom = nameAtom('holder');
 /** Receives `[from, waiters, lengthMs]`, competes for one lock for that long, and replies with its number of grants. */
 export const WAITERS: Atom = nameAtom('waiters');
 
-/** `from` gets the pid that holds the lock; whatever that is sent next makes it give the lock back. */
+/** `from` receives the pid of the holder, which releases the lock at its next message. */
 export interface HoldRequest {
   readonly key: string;
   readonly takeover: NonNullable<LockOptions['takeover']>;

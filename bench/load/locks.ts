@@ -1,4 +1,4 @@
-/** Lock services under load: ours, and what people would use instead, on this machine. */
+/** Lock services behind one interface: quorate and the alternatives that it is compared with. */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,7 +17,7 @@ import { startPool } from './postgres.ts';
 import { startRedis } from './redis.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';
 
-/** How a holder ends: it gives the lock back, or its process is killed. */
+/** Whether the holder releases the lock or its OS process is killed. */
 export type Ending = 'released' | 'killed';
 
 export interface LockCycles {
@@ -27,17 +27,17 @@ export interface LockCycles {
 }
 
 export interface LockService extends LockCycles {
-  /** Microseconds from the end of a holder in another process until the one who waits here has the lock. */
+  /** Resolves to the microseconds from the end of the previous hold until a waiter has the lock. */
   handOver(key: string, ending: Ending): Promise<number>;
-  /** Hands so many over without a pause, where the servers' code is compiled while it runs. */
+  /** Performs `count` handoffs without a pause, to warm up the JIT compiler of the servers. */
   warmUp?(count: number): Promise<void>;
 }
 
-/** Until who asks for a lock surely waits for it. */
+/** The time after which a lock request is assumed to be queued. */
 const QUEUED_MS = 30;
-/** What the others' holders ask for. */
+/** The TTL of locks in the other services. */
 const TTL_MS = 10_000;
-/** The shortest that etcd grants: for a holder that will be killed. */
+/** The shortest TTL that etcd grants. It is used for a holder that will be killed. */
 const TTL_MS_MIN = 2000;
 
 export async function startOurs(shape: ClusterShape, takeover: HoldRequest['takeover']): Promise<LockService> {
@@ -68,7 +68,7 @@ export async function startOurs(shape: ClusterShape, takeover: HoldRequest['take
   };
 }
 
-/** No locks: only the rounds that they need at least, and the news of a death, over bare sockets. */
+/** The lower bound for a lock: only its rounds and the detection of a closed connection, over plain sockets. */
 export async function startBareRounds(): Promise<LockService> {
   const floor = await startFloor();
   const cycle = (): Promise<void> => floor.round().then(() => floor.round());
@@ -77,7 +77,7 @@ export async function startBareRounds(): Promise<LockService> {
     async handOver(_key, ending) {
       await pause(QUEUED_MS);
       const startedMs = performance.now();
-      // the word to the holder and the one back are a round together
+      // The release request to the holder and its reply together count as one round.
       await (ending === 'killed' ? floor.kill() : floor.round());
       await cycle();
       return (performance.now() - startedMs) * 1000;
@@ -93,7 +93,7 @@ interface Lease {
   release(): Promise<unknown>;
 }
 
-/** Of services whose locks end with their time: a holder that was killed is one that says nothing any more. */
+/** Adapts a service whose locks expire. A killed holder is simulated by never releasing its lock. */
 function ofLeases(lock: (key: string, ttlMs: number) => Promise<Lease>, stop: () => void): LockService {
   return {
     cycle: async (key) => (await lock(key, TTL_MS)).release(),

@@ -1,14 +1,14 @@
-/** How long this thread does not get to its event loop. */
+/** Measures how long the event loop of this thread is blocked. */
 import { existsSync, readFileSync } from 'node:fs';
 
 const SCHEDULER = '/proc/thread-self/schedstat';
 const LOOK_MS = 2;
 const isTold = existsSync(SCHEDULER);
 
-/** For how long it could have run, and other programs had the processors. Only Linux tells. */
+/** The total time that this thread was runnable but waited for a CPU. Only Linux reports it. */
 const queuedMs = (): number => (isTold ? Number(readFileSync(SCHEDULER, 'utf8').split(' ')[1]) / 1e6 : 0);
 
-/** Returns what ends it, and gives the longest pause; `ownMs`: the longest without the wait for a processor. */
+/** Returns a function that stops measuring and reports the longest pause. `ownMs` excludes waits for a CPU. */
 export function watchPauses(): () => { readonly wholeMs: number; readonly ownMs: number } {
   const longest = { wholeMs: 0, ownMs: 0 };
   let before = { atMs: performance.now(), queuedMs: queuedMs() };

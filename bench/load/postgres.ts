@@ -7,7 +7,7 @@ import { CALLERS } from './levels.ts';
 import { findPrograms, prepareDirectory } from './postgres-programs.ts';
 import { freePort } from './redis.ts';
 
-/** Why Postgres cannot be measured here; null when it can. */
+/** Returns why Postgres cannot be measured, or null if it can. */
 export function missingPostgres(): string | null {
   return findPrograms() === undefined ? 'Postgres is not installed' : null;
 }

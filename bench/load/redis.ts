@@ -7,20 +7,20 @@ import { createFolder } from './folder.ts';
 
 const READY_TIMEOUT_MS = 10_000;
 
-/** Why Redis cannot be measured here; null when it can. */
+/** Returns why Redis cannot be measured, or null if it can. */
 export function missingRedis(): string | null {
-  return spawnSync('redis-server', ['--version']).status === 0 ? null : 'there is no redis-server';
+  return spawnSync('redis-server', ['--version']).status === 0 ? null : 'redis-server is not installed';
 }
 
 export interface Redis {
   readonly client: RedisClient;
   readonly port: number;
-  /** The server only: its client notices. */
+  /** Kills the server and leaves the client open. */
   kill(): void;
   stop(): void;
 }
 
-/** Everything is on the disk before it is answered. */
+/** The settings that make Redis sync every write before it replies. */
 export const DURABLE: readonly string[] = ['--appendonly', 'yes', '--appendfsync', 'always'];
 
 export async function startRedis(settings: readonly string[] = []): Promise<Redis> {
@@ -31,7 +31,7 @@ export async function startRedis(settings: readonly string[] = []): Promise<Redi
   process.prependOnceListener('exit', () => server.kill('SIGKILL'));
   await untilReady(server);
   const client = new RedisClient({ host: '127.0.0.1', port, autoResendUnfulfilledCommands: false });
-  client.on('error', () => undefined); // its server may be killed
+  client.on('error', () => undefined); // Some cases kill the server.
   return {
     client,
     port,

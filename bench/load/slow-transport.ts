@@ -1,8 +1,8 @@
-/** TCP between places that are far apart. */
+/** A TCP transport with added latency. */
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { ConnectionEvents, Transport } from '../../runtime/transport/transport.ts';
 
-/** Everything arrives so much later, in its order. */
+/** Delays all incoming data by `delayMs`, and keeps its order. */
 export function slowTransport(delayMs: number): Transport {
   const late = (events: ConnectionEvents): ConnectionEvents => ({
     onOpen: () => events.onOpen(),

@@ -10,7 +10,7 @@ import { startPool } from './postgres.ts';
 import { DURABLE, missingRedis, startRedis, type Redis } from './redis.ts';
 
 export interface Store {
-  /** Rejects when it is not known to be stored. */
+  /** Rejects unless the write was acknowledged. */
   put(key: string, value: string): Promise<void>;
   get(key: string): Promise<unknown>;
   stop(): Promise<void> | void;
@@ -105,17 +105,17 @@ interface Gryadka {
 
 const require = createRequire(import.meta.url);
 
-/** It is not installed with the others: what it depends on is from 2016. */
+/** Gryadka is not a development dependency, because its own dependencies date from 2016. */
 function missingGryadka(): string | null {
   try {
     require.resolve('gryadka');
     return null;
   } catch {
-    return 'there is no gryadka: npm install --no-save gryadka@1.61.8';
+    return 'gryadka is not installed; run npm install --no-save gryadka@1.61.8';
   }
 }
 
-/** CASPaxos over three Redis, as ours above, by those who had the idea. */
+/** Starts Gryadka, which implements CASPaxos on three Redis servers. */
 async function startGryadka(): Promise<ReplicatedStore> {
   const { AcceptorClient, Cache, Proposer } = require('gryadka') as Gryadka;
   const folder = dirname(require.resolve('gryadka'));
@@ -153,7 +153,7 @@ async function startGryadka(): Promise<ReplicatedStore> {
   };
 }
 
-/** The same work for each replicated store whose servers are other programs. */
+/** Returns a variant for each replicated store that runs on external servers. */
 export function otherStores(drive: (size: Size, start: () => Promise<ReplicatedStore>) => Promise<Samples>): Variant[] {
   return [
     { name: 'quorate, on Redis', missing: missingRedis, run: (size) => drive(size, startOurStoreInRedis) },

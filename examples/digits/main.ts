@@ -1,6 +1,6 @@
 /**
- * Ten processes on three nodes write to one terminal, each its own digit, five times and slowly. They share a lock, so
- * five equal digits always stand together: 33333777770000011111...
+ * Ten processes on three nodes write to one terminal. Each slowly writes its own digit five times. They share a lock,
+ * so the groups of five never interleave: 33333777770000011111...
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Paxtor } from 'quorate';

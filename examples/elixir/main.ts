@@ -1,4 +1,4 @@
-/** A node of ours and one of Elixir are a cluster. Each has a server that the other calls as if it was its own. */
+/** A Node.js node and an Elixir node form a cluster. Each runs a GenServer that the other calls. */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** What a request is answered with, and how failures of the store become status codes. */
+/** The type of an HTTP response, and the mapping from store errors to status codes. */
 import { StoreError } from 'quorate';
 import { QuorateError } from 'quorate/runtime';
 
@@ -8,7 +8,7 @@ export interface Answer {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Ends a request with a status and a sentence. */
+/** Ends a request with a status, an error code and a message. */
 export class HttpError extends Error {
   readonly status: number;
   readonly code: string;
@@ -27,18 +27,18 @@ export function ok(body: object): Answer {
 }
 
 export function noQuorum(): HttpError {
-  const message = 'too few nodes of the cluster are connected; nothing was done, try again later';
+  const message = 'the cluster has no quorum; the request had no effect, so it is safe to retry';
   return new HttpError(503, 'no_quorum', message, { 'retry-after': '1' });
 }
 
-/** What a failure of the store is here: 503 when it surely had no effect, 504 when that cannot be known. */
+/** Maps a store error to 503 if the operation had no effect, and to 504 if its outcome is unknown. */
 export function statusOf(code: string, outcome: string): readonly [status: number, code: string] {
-  // nothing but its size can be wrong with a value that came as JSON
+  // A value that was parsed from JSON can only be invalid because of its size.
   if (code === 'invalid_value') return [413, 'too_large'];
   return [outcome === 'not-applied' ? 503 : 504, code];
 }
 
-/** The answer to a request that threw. */
+/** Returns the response for an error that a handler threw. */
 export function answerFailure(error: unknown): Answer {
   if (error instanceof HttpError) {
     return { status: error.status, body: { error: error.code, message: error.message }, headers: error.headers };
@@ -49,5 +49,5 @@ export function answerFailure(error: unknown): Answer {
   }
   if (error instanceof QuorateError) return { status: 503, body: { error: error.code, message: error.message } };
   console.error(error);
-  return { status: 500, body: { error: 'internal', message: 'a bug in the example, see its stderr' } };
+  return { status: 500, body: { error: 'internal', message: 'internal error; see the server log' } };
 }

@@ -1,12 +1,12 @@
-/** Reading a JSON body of limited size, as it streams in. */
+/** Reads a JSON request body of limited size. */
 import type { IncomingMessage } from 'node:http';
 import { HttpError } from './answer.ts';
 
-/** As much as the store takes in one value. */
+/** The store's size limit for one value. */
 export const BODY_BYTES_MAX: number = 1024 * 1024;
 /**
- * So much of a too large body is read and dropped, so that its sender gets to see the answer; then the connection is
- * cut.
+ * An oversized body is read and discarded up to this size, so that the client receives the response. Beyond it, the
+ * connection is closed.
  */
 const DROPPED_BYTES_MAX = 64 * BODY_BYTES_MAX;
 
@@ -24,17 +24,13 @@ export async function readJson(request: IncomingMessage): Promise<unknown> {
   return parseJson(decodeText(Buffer.concat(chunks)));
 }
 
-/** Whether the headers already say that the body is too large. */
+/** Whether the Content-Length header exceeds the limit. */
 export function declaresTooMuch(request: IncomingMessage): boolean {
   return Number(request.headers['content-length'] ?? 0) > BODY_BYTES_MAX;
 }
 
 export function tooLarge(): HttpError {
-  return new HttpError(
-    413,
-    'too_large',
-    `the body is larger than ${BODY_BYTES_MAX} bytes, which is the most that is taken`,
-  );
+  return new HttpError(413, 'too_large', `the body exceeds the limit of ${BODY_BYTES_MAX} bytes`);
 }
 
 function decodeText(bytes: Buffer): string {
@@ -51,11 +47,11 @@ function parseJson(text: string): unknown {
     return JSON.parse(text, refuseOverflow) as unknown;
   } catch (error) {
     const why = error instanceof RangeError ? 'it is nested too deeply' : (error as Error).message;
-    throw new HttpError(400, 'bad_body', `the body is not JSON that can be stored: ${why}`);
+    throw new HttpError(400, 'bad_body', `the body is not valid JSON or cannot be stored: ${why}`);
   }
 }
 
-/** 1e999 would be stored as Infinity, which JSON has no word for. */
+/** `1e999` parses as Infinity, which a JSON response cannot represent. */
 function refuseOverflow(_name: string, value: unknown): unknown {
   if (value === Infinity || value === -Infinity) throw new Error('a number is too large');
   return value;

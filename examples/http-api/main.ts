@@ -1,10 +1,9 @@
 /**
- * A small web API over the store. Started once per node of the cluster; every node answers every request.
+ * A small HTTP API for the store. Start it once per node, for example with
+ * `npm run -s example -- http-api --name n1@127.0.0.1 --port 8081 --cookie C`. Every node can serve every request.
  *
- *   npm run -s example -- http-api --name n1@127.0.0.1 --port 8081 --cookie C
- *
- * SIGTERM and SIGINT: requests under way are answered, the node leaves its cluster in order, exit code 0. Exit code 2:
- * wrong arguments; 1: the node or the port cannot be had.
+ * On SIGTERM or SIGINT, it answers the requests in flight, shuts down gracefully and exits with code 0. The exit code
+ * is 2 for invalid arguments, and 1 if the node cannot start or the port is in use.
  */
 import { startQuorate, type Quorate } from 'quorate';
 import { parseCommand, usage, UsageError, type ServeOptions } from './options.ts';
@@ -15,15 +14,15 @@ const DRAIN_MS = 10_000;
 async function serve(options: ServeOptions): Promise<void> {
   const { name, cookie, host, port, peers, clusterSize, dataDir, timeoutMs } = options;
   const stopping = new Promise<void>((resolve) => {
-    // not `once`: through npm a signal may come twice, and the second would end the program
+    // Under npm the signal may arrive twice. With `process.once`, the second would kill the application.
     process.on('SIGTERM', resolve).on('SIGINT', resolve);
   });
-  // The port first: a node that cannot serve should not become a member of anything.
+  // Listen first, so that a node that cannot serve requests never joins the cluster.
   const { promise: started, resolve: announce } = withResolver<Quorate>();
   const api = createApi({ started, timeoutMs });
   const actualPort = await api.listen(host, port).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EADDRINUSE') throw error;
-    throw new Error(`${host}:${port} is in use by another program (EADDRINUSE): give another --port`, { cause: error });
+    throw new Error(`${host}:${port} is already in use (EADDRINUSE): choose another --port`, { cause: error });
   });
   try {
     const quorate = await startQuorate({

@@ -1,44 +1,41 @@
-/**
- * The command line of the example: one table, from which it is parsed, checked and described. Everything is checked
- * before anything starts.
- */
+/** Parses and validates the command line before anything starts. The parser and the usage text share one table. */
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { defaultDataDir } from 'quorate';
 
 export interface ServeOptions {
-  /** Of this node, `name@host`. */
+  /** The name of this node, in the form `name@host`. */
   readonly name: string;
   readonly cookie: string;
-  /** The address that HTTP clients and the other nodes come to. */
+  /** The address to listen on, for HTTP clients and for the other nodes. */
   readonly host: string;
   readonly port: number;
-  /** undefined: the library takes them from the name, n1 to n<cluster size>. */
+  /** If this is undefined, quorate derives the peers n1 to n<cluster size> from the name. */
   readonly peers: readonly string[] | undefined;
   readonly clusterSize: number;
   readonly dataDir: string;
-  /** How long an operation may take. */
+  /** The timeout of one store operation. */
   readonly timeoutMs: number;
 }
 
 export type Command = { readonly kind: 'help' } | { readonly kind: 'serve'; readonly options: ServeOptions };
 
-/** A wrong command line; the message says what would be right. */
+/** An invalid command line. */
 export class UsageError extends Error {}
 
 const NODE_NAME = /^[\w.-]+@[\w.-]+$/;
 
 const OPTIONS = {
-  name: { type: 'string', value: 'NAME', about: 'name of this node, like n1@127.0.0.1 (needed)' },
+  name: { type: 'string', value: 'NAME', about: 'the name of this node, such as n1@127.0.0.1 (required)' },
   cookie: {
     type: 'string',
     value: 'TEXT',
-    about: 'what all nodes of the cluster share (needed, here or as QUORATE_COOKIE)',
+    about: 'the shared secret of the cluster (required unless QUORATE_COOKIE is set)',
   },
-  port: { type: 'string', value: 'PORT', about: 'where HTTP is served (default: 8080)' },
+  port: { type: 'string', value: 'PORT', about: 'the HTTP port (default: 8080)' },
   host: { type: 'string', value: 'HOST', about: 'the address for HTTP and for the other nodes (default: 127.0.0.1)' },
-  'cluster-size': { type: 'string', value: 'N', about: 'how many nodes the cluster is meant to have (default: 3)' },
+  'cluster-size': { type: 'string', value: 'N', about: 'the number of voters (default: 3)' },
   peers: {
     type: 'string',
     value: 'NAMES',
@@ -46,11 +43,11 @@ const OPTIONS = {
   },
   'data-dir': {
     type: 'string',
-    value: 'FOLDER',
-    about: 'where the node remembers its cluster (default: in ~/.local/state, by name and cookie)',
+    value: 'DIR',
+    about: 'the data directory (default: in ~/.local/state, by name and cookie)',
   },
-  'timeout-ms': { type: 'string', value: 'MS', about: 'how long an operation may take (default: 5000)' },
-  help: { type: 'boolean', value: '', about: 'print this' },
+  'timeout-ms': { type: 'string', value: 'MS', about: 'the timeout of a store operation (default: 5000)' },
+  help: { type: 'boolean', value: '', about: 'print this help' },
 } as const;
 
 /** @throws UsageError */
@@ -58,7 +55,7 @@ export function parseCommand(args: readonly string[]): Command {
   const values = parseValues(args);
   if (values.help === true) return { kind: 'help' };
   const name = nodeName('name', values.name ?? missing('name', 'n1@127.0.0.1'));
-  const cookie = values.cookie ?? process.env['QUORATE_COOKIE'] ?? missing('cookie', 'a secret that all nodes share');
+  const cookie = values.cookie ?? process.env['QUORATE_COOKIE'] ?? missing('cookie', 'SECRET');
   if (!/^[\x21-\x7e]{1,255}$/.test(cookie)) throw new UsageError('--cookie must be 1 to 255 visible ASCII characters');
   const clusterSize = wholeNumber('cluster-size', values['cluster-size'] ?? '3', 1, 31);
   return {
@@ -76,7 +73,7 @@ export function parseCommand(args: readonly string[]): Command {
   };
 }
 
-/** By the cookie too: another cookie is another cluster, and what a node remembers of one is wrong in the other. */
+/** The path depends on the cookie, because another cookie means another cluster, which must not reuse this data. */
 function dataDirectory(name: string, cookie: string): string {
   const cluster = createHash('sha256').update(cookie).digest('hex').slice(0, 12);
   return join(dirname(defaultDataDir(name)), 'http-api', cluster, encodeURIComponent(name));
@@ -90,7 +87,7 @@ function parseValues(args: readonly string[]): ReturnType<typeof parseTable> {
   }
 }
 
-// The return type is made of the table; only this file uses it.
+// The return type is derived from `OPTIONS`.
 function parseTable(args: readonly string[]): Partial<Record<Exclude<keyof typeof OPTIONS, 'help'>, string>> & {
   readonly help?: boolean;
 } {
@@ -98,7 +95,7 @@ function parseTable(args: readonly string[]): Partial<Record<Exclude<keyof typeo
 }
 
 function missing(option: string, example: string): never {
-  throw new UsageError(`--${option} is missing: give ${example}`);
+  throw new UsageError(`--${option} is required, for example --${option} ${example}`);
 }
 
 function wholeNumber(option: string, text: string, least: number, most: number): number {

@@ -1,4 +1,4 @@
-/** What can be asked for: write-once keys, compare-and-set registers, and how the node is. */
+/** The resources of the API: write-once keys, compare-and-set registers and the health check. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster, kv, PaxosKV, StoreError, type GetResult, type Quorate } from 'quorate';
 import { HttpError, noQuorum, ok, statusOf, type Answer } from './answer.ts';
@@ -6,7 +6,7 @@ import { HttpError, noQuorum, ok, statusOf, type Answer } from './answer.ts';
 const NO_QUORUM_PATIENCE_MS = 1_000;
 const RETRY_MS = 50;
 
-/** One thing behind a URL. A method that is missing is not allowed. */
+/** The handlers of one URL. A method without a handler gets status 405. */
 export interface Resource {
   get(): Promise<Answer>;
   put?(body: unknown): Promise<Answer>;
@@ -18,7 +18,7 @@ export interface ResourceOptions {
   readonly started: Promise<Quorate>;
 }
 
-/** The resource of a path, or null. Throws HttpError 400 for a key that cannot be. */
+/** Returns the resource of a path, or null. Throws an `HttpError` with status 400 for an invalid key. */
 export function findResource(path: string, options: ResourceOptions): Resource | null {
   if (path === '/healthz') return { get: () => options.started.then(health) };
   const [, kind, rest] = /^\/(kv|cas)\/(.*)$/s.exec(path) ?? [];
@@ -27,7 +27,7 @@ export function findResource(path: string, options: ResourceOptions): Resource |
   return kind === 'kv' ? writeOnce(key, options) : compareAndSet(key, options);
 }
 
-/** The first value that is put stays, and whoever puts another one gets that first one. */
+/** The first value that is put wins. Later puts return that value. */
 function writeOnce(key: string, { timeoutMs }: ResourceOptions): Resource {
   return {
     async put(value) {
@@ -48,7 +48,7 @@ interface Pair {
   readonly value: unknown;
 }
 
-/** The pair that was there instead of the one that a write was made from. */
+/** Aborts an update whose version is stale, and carries the current version and value. */
 class Conflict extends Error {
   readonly present: Pair;
   constructor(present: Pair) {
@@ -59,9 +59,9 @@ class Conflict extends Error {
 
 const NEW: Pair = { ver: 0, value: null };
 
-/** A write names the version that it was made from; when that is not the present one it changes nothing. */
+/** A write names the version that it is based on, and changes nothing unless that version is current. */
 function compareAndSet(name: string, { timeoutMs }: ResourceOptions): Resource {
-  // Keys are any term: this one cannot meet a key of /kv, which is a string.
+  // An array key cannot collide with the string keys of /kv.
   const key = ['cas', name];
   return {
     async put(body) {
@@ -93,19 +93,19 @@ function readPair(body: unknown): Pair {
   if (typeof body !== 'object' || body === null || Array.isArray(body)) throw wrong('the body is not an object');
   const { ver, value, ...more } = body as Readonly<Record<string, unknown>>;
   if (typeof ver !== 'number' || !Number.isSafeInteger(ver) || ver < 0)
-    throw wrong('"ver" is not a whole number from 0');
+    throw wrong('"ver" is not a non-negative integer');
   if (value === undefined) throw wrong('"value" is missing');
   const [other] = Object.keys(more);
-  if (other !== undefined) throw wrong(`there is "${other}" beside "ver" and "value"`);
+  if (other !== undefined) throw wrong(`the field "${other}" is unknown`);
   return { ver, value };
 }
 
 /**
- * `quorum` is whether this node is ready: operations are answered, and it votes (again), or its replacement does;
- * the next one may be restarted then.
+ * `quorum` is true if operations succeed and this node, or its replacement, votes. During a rolling restart, the next
+ * node may then be restarted.
  */
 async function health(quorate: Quorate): Promise<Answer> {
-  // members that have gone silent count as connected for some seconds
+  // An unresponsive member still counts as connected for a few seconds, so also check that the bucket answers.
   const isAnswered = await PaxosKV.waitForBucket(undefined, { timeoutMs: 0 }).then(
     () => true,
     () => false,
@@ -123,8 +123,8 @@ async function health(quorate: Quorate): Promise<Answer> {
 }
 
 /**
- * Tries again for a moment while there is no quorum: when a node has just gone, the others need that long to go on
- * without it. Safe for writes too, for what was refused for want of a quorum was not done.
+ * Retries briefly on `no_quorum`, because the cluster needs a moment to recover from the loss of a node. This is safe
+ * for writes too: an operation that failed with `no_quorum` had no effect.
  */
 async function patiently<T>(operate: () => Promise<T>): Promise<T> {
   const deadline = performance.now() + NO_QUORUM_PATIENCE_MS;
@@ -145,8 +145,8 @@ function accepted<T>(result: GetResult<T>): T {
 }
 
 function decodeKey(text: string): string {
-  if (text === '') throw new HttpError(400, 'bad_key', 'the key is missing: it comes behind the last slash');
-  if (text.includes('/')) throw new HttpError(400, 'bad_key', 'a slash in a key is written %2F');
+  if (text === '') throw new HttpError(400, 'bad_key', 'the key is missing: append it to the path');
+  if (text.includes('/')) throw new HttpError(400, 'bad_key', 'encode a slash in a key as %2F');
   try {
     return decodeURIComponent(text);
   } catch {

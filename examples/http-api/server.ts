@@ -1,7 +1,6 @@
 /**
- * The HTTP side: finds the resource of a request, checks the method, reads the body, writes the answer. Requests that
- * come while the node is still starting wait for it. After `drain` those that are under way are finished, and their
- * connections closed.
+ * The HTTP server. It routes a request, checks its method, reads its body and writes the response. Requests that arrive
+ * during startup wait for the node.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { answerFailure, HttpError, type Answer } from './answer.ts';
@@ -9,11 +8,11 @@ import { declaresTooMuch, readJson, tooLarge } from './body.ts';
 import { findResource, type ResourceOptions } from './resources.ts';
 
 export interface ApiServer {
-  /** Rejects when the port cannot be had; resolves to the port. */
+  /** Resolves to the port, and rejects if the server cannot listen on it. */
   listen(host: string, port: number): Promise<number>;
   /**
-   * Takes no more requests, and resolves when those under way are answered. Connections that are still there after
-   * `patienceMs` are cut.
+   * Stops accepting connections, and resolves when the requests in flight are answered. Connections that are still open
+   * after `timeoutMs` are closed.
    */
   drain(patienceMs: number): Promise<void>;
 }
@@ -26,7 +25,7 @@ export function createApi(options: ResourceOptions): ApiServer {
     write(response, answer);
   };
   const server = createServer((request, response) => void serve(request, response));
-  // A client that asks before it sends a large body (curl does) need not send it.
+  // A client that sends `Expect: 100-continue`, as curl does, is rejected before it uploads an oversized body.
   server.on('checkContinue', (request: IncomingMessage, response: ServerResponse) => {
     if (declaresTooMuch(request)) return write(response.setHeader('connection', 'close'), answerFailure(tooLarge()));
     response.writeContinue();
@@ -46,9 +45,10 @@ export function createApi(options: ResourceOptions): ApiServer {
 async function handle(request: IncomingMessage, options: ResourceOptions): Promise<Answer> {
   const { method = 'GET', url = '/' } = request;
   const [path = '', query] = url.split('?', 2);
-  if (query !== undefined) throw new HttpError(400, 'bad_url', 'there are no parameters; a ? in a key is written %3F');
+  if (query !== undefined)
+    throw new HttpError(400, 'bad_url', 'query parameters are not supported; encode a ? in a key as %3F');
   const resource = findResource(path, options);
-  if (resource === null) throw new HttpError(404, 'no_such_path', 'there are /kv/KEY, /cas/KEY and /healthz');
+  if (resource === null) throw new HttpError(404, 'no_such_path', 'the valid paths are /kv/KEY, /cas/KEY and /healthz');
   switch (method) {
     case 'GET':
     case 'HEAD':
@@ -66,10 +66,10 @@ async function handle(request: IncomingMessage, options: ResourceOptions): Promi
 }
 
 function notAllowed(allow: string): HttpError {
-  return new HttpError(405, 'method_not_allowed', `this can be asked for with ${allow}`, { allow });
+  return new HttpError(405, 'method_not_allowed', `the allowed methods are ${allow}`, { allow });
 }
 
-/** What is written to a client that has gone is dropped by Node. */
+/** Node.js discards the response if the client has disconnected. */
 function write(response: ServerResponse, { status, body, headers = {} }: Answer): void {
   const text = `${JSON.stringify(body)}\n`;
   response.writeHead(status, {

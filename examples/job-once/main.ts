@@ -1,6 +1,6 @@
 /**
- * A job that all three nodes have in their schedule, every second, and that runs once each time. After five times they
- * stop.
+ * All three nodes schedule the same job for every second, and each tick runs on only one of them. The example ends
+ * after five ticks.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { cron, kv } from 'quorate';

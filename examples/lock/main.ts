@@ -1,6 +1,6 @@
 /**
- * Five seats are left, and three nodes sell them. Whoever has the lock is alone with the seats; and if it stood still
- * in the middle, for longer than a lock can wait, what it writes afterwards is refused.
+ * Three nodes sell the last five seats, one sale at a time under a lock. If a holder pauses for so long that it loses
+ * the lock, its later writes are rejected.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { kv, withLock } from 'quorate';
@@ -8,12 +8,12 @@ import { onThreeNodes } from '../three-nodes.ts';
 
 async function sellSeat(seller: string): Promise<boolean> {
   return withLock('seats', async (lock) => {
-    await lock.fence('seats left'); // from here on nobody can write it who had the lock before
+    await lock.fence('seats left'); // From now on, earlier holders cannot write this key.
     const left = (await kv.get<number>('seats left')) ?? 5;
     if (left === 0) return false;
-    await delay(20, null, { signal: lock.signal }); // the customer pays
+    await delay(20, null, { signal: lock.signal }); // The customer pays.
     await kv.set('seats left', left - 1, { holding: lock });
-    // a database keeps the token beside the row: UPDATE ... WHERE token <= $token
+    // With a database, store the fencing token in the row: UPDATE ... WHERE token <= $token
     console.log(`seat ${left} sold by ${seller}, token ${lock.token}`);
     return true;
   });

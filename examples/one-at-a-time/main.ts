@@ -1,9 +1,9 @@
 /**
- * A web handler that holds a lock for the life of a request: whichever of the three nodes is asked, one request at a
- * time is served, so that no two get the same ticket.
+ * An HTTP handler that holds a lock until its response is sent. The three nodes together serve one request at a time,
+ * so no two clients get the same ticket.
  *
- * `withLock`, not `lock`: all handlers of a server run in the context of whoever started it, and would have one lock
- * together.
+ * It uses `withLock` instead of `Paxtor.lock`, because all handlers run in the context of the process that started the
+ * server, and would share that process's lock.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -14,12 +14,12 @@ import { kv, withLock } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
 
 async function giveTicket(_request: IncomingMessage, response: ServerResponse): Promise<void> {
-  // who goes away leaves the queue
+  // A client that disconnects leaves the lock's queue.
   const gone = new AbortController();
   response.once('close', () => gone.abort());
   await withLock('tickets', { signal: gone.signal }, async (lock) => {
     const last = (await kv.get<number>('last ticket')) ?? 0;
-    await delay(20); // what takes its time
+    await delay(20); // Stands for slow work.
     await kv.set('last ticket', last + 1, { holding: lock });
     response.end(`${last + 1}\n`);
     await finished(response);

@@ -1,4 +1,4 @@
-/** Anna logs in at one node, is known at the next, and has left when she has done nothing for three seconds. */
+/** Anna logs in on one node and uses her session on another. The session expires after three idle seconds. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { kv, PaxosKV } from 'quorate';
 import { onThreeNodes } from '../three-nodes.ts';
@@ -7,7 +7,7 @@ import { Sessions } from './sessions.ts';
 const IDLE_MS = 3000;
 const sessions = new Sessions(IDLE_MS);
 
-/** What her browser has got from the node where she logged in. */
+/** Waits for the session cookie that Anna's browser received at login. */
 async function cookie(): Promise<string> {
   for await (const event of PaxosKV.watch<string>('cookie')) if (event.kind === 'value') return event.value;
   throw new Error('the node was stopped');

@@ -1,4 +1,4 @@
-/** Sessions that every instance knows, and that end when nobody has used them for `idleMs`. */
+/** A session store that all instances share. A session expires when it has not been used for `idleMs`. */
 import { randomUUID } from 'node:crypto';
 import { kv, PaxosKV } from 'quorate';
 
@@ -14,7 +14,7 @@ export class Sessions {
     this.#idleMs = idleMs;
   }
 
-  /** Resolves to what goes into the cookie. */
+  /** Resolves to the session id for the cookie. */
   async open(user: string): Promise<string> {
     const id = randomUUID();
     const usedAt = PaxosKV.now();
@@ -22,13 +22,13 @@ export class Sessions {
     return id;
   }
 
-  /** Whose session it is; null when it has ended. */
+  /** Resolves to the user of the session, or to null if the session has ended. */
   async use(id: string): Promise<string | null> {
     const session = await kv.get<Session>(['session', id]);
     const now = PaxosKV.now();
-    // most requests only read: a session is renewed when a tenth of its time is over
+    // A session is renewed only after a tenth of its TTL, so most requests only read.
     if (session === null || now - session.usedAt < this.#idleMs / 10) return session?.user ?? null;
-    // one that was closed meanwhile is not opened again
+    // A session that was closed in the meantime stays closed.
     const renew = (present: Session | null): Session | null => present && { ...present, usedAt: now };
     const renewed = await kv.update(['session', id], renew, { until: now + this.#idleMs });
     return renewed?.user ?? null;

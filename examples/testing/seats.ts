@@ -1,9 +1,9 @@
-/** What is tested here: the seats of a train, which all instances of a service sell. */
+/** The code under test: all instances of a service sell the seats of one train. */
 import { cron, kv, withLock, type Scheduled } from 'quorate';
 
 /**
- * The number of the seat. One after the other: whoever reads the list writes it before the next one reads it.
- * Rejects with `timeout` after five seconds, as on an instance that the others cannot reach.
+ * Resolves to the number of the booked seat. The lock keeps other bookings from running between the read and the write.
+ * Rejects with `timeout` after five seconds, for example on a partitioned instance.
  */
 export function bookSeat(passenger: string): Promise<number> {
   return withLock('train', { timeoutMs: 5000 }, async () => {
@@ -13,7 +13,7 @@ export function bookSeat(passenger: string): Promise<number> {
   });
 }
 
-/** At midnight the next train stands there, which is empty. Every instance calls this when it starts. */
+/** Clears the passenger list at midnight. Every instance calls this at startup. */
 export function startTrains(): Scheduled {
   return cron('next train', '0 0 * * *', () => kv.delete('passengers'));
 }

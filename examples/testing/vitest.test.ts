@@ -1,4 +1,4 @@
-/** Tests with Vitest, all of them in the same cluster. */
+/** Tests with Vitest that share one simulated cluster. */
 import { kv } from 'quorate';
 import { TestCluster } from 'quorate/test';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -10,12 +10,12 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-test('whoever books at the same time gets another seat', async () => {
+test('concurrent bookings get different seats', async () => {
   const booked = cluster.nodes.map((node) => node.run(() => bookSeat(`a passenger of ${node.name}`)));
   expect(new Set(await Promise.all(booked))).toEqual(new Set([1, 2, 3]));
 });
 
-test('who was booked is known when two of three nodes have been away', async () => {
+test('bookings survive the restart of two of the three nodes', async () => {
   for (const name of ['n1', 'n2']) {
     cluster.crash(name);
     await cluster.restart(name);

@@ -1,3 +1,4 @@
+/** Runs the benchmark command with tiny workloads. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -26,50 +27,50 @@ function runBench(...args: string[]): Promise<Outcome> {
 }
 
 for (const { name, variants, figures } of benchCases) {
-  test(
-    `the case ${name} runs with tiny parameters, every variant that this machine has`,
-    { skip: unlessSoak },
-    async () => {
-      const { code, stdout, stderr } = await runBench(name, '--smoke', '--json');
-      const report = JSON.parse(stdout) as Report;
-      const [result] = report.cases;
-      assert.equal(report.cases.length, 1);
-      assert.equal(result?.name, name);
-      assert.deepEqual(
-        result.variants.map((variant) => [variant.name, variant.error]),
-        variants.map((variant) => [variant.name, null]),
-      );
-      for (const variant of result.variants) {
-        if (variant.missing !== null) continue;
-        // An anchor may have no equivalent for one of the figures; ours have them all.
-        const expected = variant.name.startsWith('quorate') ? Object.keys(figures) : Object.keys(variant.figures);
-        assert.ok(expected.length > 0 && expected.every((figure) => figure in figures));
-        assert.deepEqual(Object.keys(variant.figures), expected);
-        for (const { median, low, high, samples, unit } of Object.values(variant.figures)) {
-          // the heap may shrink by more than twenty keys take
-          assert.ok(
-            (median > 0 || unit === 'count' || unit === 'bytes') && low <= median && median <= high && samples > 0,
-            JSON.stringify(variant),
-          );
-          assert.ok(['per_s', 'us', 'bytes', 'times', 'count'].includes(unit));
-        }
-        assert.ok(stderr.includes(variant.name), 'progress goes to stderr');
+  test(`the case ${name} runs every available variant with a tiny workload`, { skip: unlessSoak }, async () => {
+    const { code, stdout, stderr } = await runBench(name, '--smoke', '--json');
+    const report = JSON.parse(stdout) as Report;
+    const [result] = report.cases;
+    assert.equal(report.cases.length, 1);
+    assert.equal(result?.name, name);
+    assert.deepEqual(
+      result.variants.map((variant) => [variant.name, variant.error]),
+      variants.map((variant) => [variant.name, null]),
+    );
+    for (const variant of result.variants) {
+      if (variant.missing !== null) continue;
+      // A baseline may lack some figures, but the quorate variants must report all of them.
+      const expected = variant.name.startsWith('quorate') ? Object.keys(figures) : Object.keys(variant.figures);
+      assert.ok(expected.length > 0 && expected.every((figure) => figure in figures));
+      assert.deepEqual(Object.keys(variant.figures), expected);
+      for (const { median, low, high, samples, unit } of Object.values(variant.figures)) {
+        // Bytes can be negative, because the heap may shrink by more than twenty keys need.
+        assert.ok(
+          (median > 0 || unit === 'count' || unit === 'bytes') && low <= median && median <= high && samples > 0,
+          JSON.stringify(variant),
+        );
+        assert.ok(['per_s', 'us', 'bytes', 'times', 'count'].includes(unit));
       }
-      assert.equal(code, 0);
-    },
-  );
+      assert.ok(stderr.includes(variant.name), 'progress goes to stderr');
+    }
+    assert.equal(code, 0);
+  });
 }
 
-test('the report says what it was made on, and that it was a smoke run', { skip: unlessSoak }, async () => {
-  const { stdout } = await runBench('codec', '--smoke', '--json');
-  const report = JSON.parse(stdout) as Report;
-  assert.equal(report.format, 2);
-  assert.equal(report.node, process.version);
-  assert.equal(report.smoke, true);
-  assert.ok(report.cpus >= 1 && report.elapsedMs > 0 && report.loadBefore >= 0);
-  const ratio = report.cases[0]?.ratios[0];
-  assert.deepEqual([ratio?.of, ratio?.to], ['quorate, one buffer', 'v8']);
-});
+test(
+  'the report records the Node.js version, the machine and that it was a smoke run',
+  { skip: unlessSoak },
+  async () => {
+    const { stdout } = await runBench('codec', '--smoke', '--json');
+    const report = JSON.parse(stdout) as Report;
+    assert.equal(report.format, 2);
+    assert.equal(report.node, process.version);
+    assert.equal(report.smoke, true);
+    assert.ok(report.cpus >= 1 && report.elapsedMs > 0 && report.loadBefore >= 0);
+    const ratio = report.cases[0]?.ratios[0];
+    assert.deepEqual([ratio?.of, ratio?.to], ['quorate, one buffer', 'v8']);
+  },
+);
 
 test('without --json the results are a table on stdout', { skip: unlessSoak }, async () => {
   const { stdout, code } = await runBench('codec', '--smoke');
@@ -111,7 +112,7 @@ test('an unknown case is an error that names the known ones', async () => {
   assert.match(stderr, /there is no case spwan; the cases are process\/spawn, /);
 });
 
-test('--compare shows each ratio of the former report next to the new one', { skip: unlessSoak }, async () => {
+test('--compare shows each ratio of the earlier report next to the new one', { skip: unlessSoak }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-bench-test-'));
   try {
     const file = join(folder, 'before.json');

@@ -1,3 +1,4 @@
+/** Checks the statistics and the formatting of benchmark reports. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Ratio, Samples } from '../../bench/case.ts';
@@ -41,7 +42,7 @@ test('values are shown with three digits and their unit', () => {
   assert.equal(formatRatio(result), 'ours / theirs rate: x 1.40 [1.30 .. 1.45]');
 });
 
-test('a comparison calls a ratio changed only when the quartiles do not meet', () => {
+test('a ratio counts as changed only if its interquartile ranges do not overlap', () => {
   const reportOf = (median: number, spread: number): Report => ({
     format: 2,
     node: 'v20.0.0',
@@ -66,14 +67,14 @@ test('a comparison calls a ratio changed only when the quartiles do not meet', (
   assert.deepEqual(compareReports({ ...reportOf(2, 0), cases: [] }, reportOf(2, 0)), []);
 });
 
-test('cases are chosen by name or by what stands before the slash', () => {
+test('cases are selected by their name or by the prefix before the slash', () => {
   const known = ['process/spawn', 'process/memory', 'codec'];
   assert.deepEqual(parseOptions(['process', '--json'], known).names, ['process']);
   assert.throws(() => parseOptions(['proc'], known), /there is no case proc/);
   assert.throws(() => parseOptions(['--compare'], known), /--compare/);
 });
 
-test('a report made on a busy machine says that it is not to be trusted', () => {
+test('a report from a busy machine contains a warning', () => {
   const report: Report = { format: 2, node: 'v20', cpus: 2, loadBefore: 3.5, smoke: false, elapsedMs: 1, cases: [] };
   assert.match(formatReport(report), /load average 3.5 on 2 cores\): do not trust/);
   assert.doesNotMatch(formatReport({ ...report, loadBefore: 0.4 }), /do not trust/);

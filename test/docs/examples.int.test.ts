@@ -237,8 +237,8 @@ test('npm run example lists exactly the examples that exist', () => {
   const programs = readdirSync(folder).filter((name) => begins.some((file) => existsSync(join(folder, name, file))));
   const run = (...args: string[]): ReturnType<typeof spawnSync> =>
     spawnSync(process.execPath, [join(repositoryRoot, 'dist/test/tooling/example.js'), ...args], { encoding: 'utf8' });
-  const listed = Array.from(String(run().stdout).matchAll(/^([\w-]+) +.*\?$/gm), ([, name]) => name);
+  const listed = Array.from(String(run().stdout).matchAll(/^([\w-]+) +[A-Z].*\.$/gm), ([, name]) => name);
   assert.deepEqual(listed.sort(), programs.sort());
   const { status, stderr } = run('nothing');
-  assert.deepEqual([status, /^there is no example nothing; there are .*lock/.test(String(stderr))], [2, true]);
+  assert.deepEqual([status, /^There is no example nothing\. The examples are .*lock/.test(String(stderr))], [2, true]);
 });

@@ -1,11 +1,11 @@
 /**
- * Makes dist/package/, which is what users get: all modules of a folder in one file, and the types in another. `npm
- * pack` runs this before it packs; the repository itself runs from the compiler's output in dist/.
+ * Builds dist/package/, which is the published code. Each layer is bundled into one file, and all types into another.
+ * `npm pack` runs this first. The repository itself runs from the compiler's output in dist/.
  *
- * Threads load modules of this library by their URL. Each module that is named so has a file at its own place, with its
- * own exports, and `import.meta.url` stays the URL of the module that says it. Once others bundle the package into one
- * file there are no such places. Then these URLs begin with `quorate:`, and what is named by them is found by
- * runtime/node/bundled.ts, which is filled in here.
+ * Threads load some modules of the library by URL. Each of those modules keeps a file at its original path, and
+ * `import.meta.url` keeps the value that it has without bundling. When an application bundles the package into one
+ * file, those paths no longer exist. The URLs then start with `quorate:`, and runtime/node/bundled.ts resolves them
+ * with a table that is generated here.
  */
 import { build } from 'esbuild';
 import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { dts } from 'rollup-plugin-dts';
 import { repositoryRoot } from './repository.ts';
 
 const compiled = join(repositoryRoot, 'dist');
-/** Of URLs of modules that have no files. */
+/** The URL scheme of modules that have no file. */
 const SCHEME = 'quorate:';
 const COPIES = 'runtime/copies.js';
 const ENTRIES = [
@@ -32,23 +32,23 @@ const ENTRIES = [
   'kv/tools/frameworks/node-cron',
   'kv/tools/cli/main',
 ];
-/** No module of the package names these. */
+/** Entry points that no module of the package refers to. */
 const FOR_BUNDLERS = ['runtime/node/bundled', 'runtime/node/bundled-entry'];
 
-/** `new URL('./other.js', import.meta.url)` names another module; the rest are the ways in which one names itself. */
+/** `NAMED_OTHER` matches the URL of another module, and `NAMED_ITSELF` a module that passes its own URL. */
 const NAMED_OTHER = /new URL\('(\.[^']+\.js)', import\.meta\.url\)/g;
 const NAMED_ITSELF = /(?:\bmodule(?: =|:)|\bspawn\w*\()\s*import\.meta\.url/;
 
 /**
- * Entries do something when they are loaded, and neither the command nor what is for tests is loaded with the store:
- * those stay files of their own.
+ * Modules that stay out of the shared bundles. Thread entries have side effects on import, and importing the store must
+ * not load the CLI or the simulator.
  */
 const STANDS_ALONE = /-entry\.js$|^kv\/tools\/(?:cli|testing)\b|\/bundled\.js$|\/page-files\.js$/;
-/** The observer page, which is loaded when it is served: there is one copy of it, for `import` and for `require`. */
+/** The dashboard's files, which are loaded on demand. `import` and `require` share one copy. */
 const PAGE = './page-files.js';
-/** What tells a thread which copy of the library to load must not bring one along. */
+/** The modules that choose which copy of the library a thread loads. They must not import the library themselves. */
 const LOADER = /^runtime\/(?:required|node\/(?:own-copy|tsx|resolve-package))\.js$/;
-/** Beside these only the loader has dynamic imports: runtime/imports.ts says why. */
+/** Among the shared bundles, only these modules and the loader may import dynamically. See runtime/imports.ts. */
 const IMPORTS = /\/imports\.js$/;
 
 const placeOf = (id: string): string => relative(compiled, id).replaceAll('\\', '/');
@@ -63,7 +63,7 @@ const keepPlaces = (places: Set<string>): Plugin => ({
     if (NAMED_ITSELF.test(code)) named.push(id);
     for (const module of named) {
       const place = placeOf(module);
-      // A comment may name what is not there.
+      // The match may be in a comment and name a file that does not exist.
       if (places.has(place) || !existsSync(module)) continue;
       places.add(place);
       this.emitFile({ type: 'chunk', id: module, fileName: place });
@@ -73,9 +73,9 @@ const keepPlaces = (places: Set<string>): Plugin => ({
   resolveImportMeta(property, { moduleId }) {
     if (property !== 'url') return null;
     const place = placeOf(moduleId);
-    // No `new URL('./...', import.meta.url)`, by which bundlers mean files to take along.
+    // Avoid `new URL('./...', import.meta.url)`, because bundlers treat it as an asset to copy.
     const folder = '/^.*\\/dist\\/package\\//.exec(import.meta.url)?.[0]';
-    // Of several copies each is known by its file, as far as it has one.
+    // Each copy of the library is identified by its file, if it has one.
     if (place === COPIES)
       return `(${folder}?.concat(import.meta.url.endsWith('.cjs') ? 'required.cjs' : '${place}') ?? import.meta.url ?? '${SCHEME}')`;
     return `((${folder} ?? '${SCHEME}/') + '${place}')`;
@@ -83,9 +83,9 @@ const keepPlaces = (places: Set<string>): Plugin => ({
   renderDynamicImport({ moduleId }) {
     const place = placeOf(moduleId);
     if ([STANDS_ALONE, LOADER, IMPORTS].some((small) => small.test(place))) return null;
-    throw new Error(`${place} has a dynamic import: its place is runtime/imports.ts`);
+    throw new Error(`${place} has a dynamic import. Move it to runtime/imports.ts.`);
   },
-  /** Files that only pass on what others export have nothing to debug. */
+  /** Drops the source maps of files that contain only re-exports. */
   generateBundle(_options, files) {
     for (const file of Object.values(files)) {
       if (file.type !== 'chunk' || file.map === null || file.map.sources.length > 0) continue;
@@ -96,8 +96,8 @@ const keepPlaces = (places: Set<string>): Plugin => ({
 });
 
 /**
- * What bundlers take along: `#bundled` is this for them (by the condition `module`), and runtime/node/bundled.ts for
- * Node.
+ * Writes the module table and the thread code for applications that bundle the package. Bundlers resolve `#bundled` to
+ * this table through the `module` condition. Node.js resolves it to runtime/node/bundled.ts.
  */
 async function writeBundled(folder: string, places: readonly string[]): Promise<void> {
   const file = join(folder, 'bundled.js');
@@ -121,8 +121,9 @@ async function writeBundled(folder: string, places: readonly string[]): Promise<
 }
 
 /**
- * The library for those who cannot `require` modules: Jest, and Node before 20.19. All in one file, of which each entry
- * gives its part. Threads run the modules all the same. The types are those of `require`, and passed on to `import`.
+ * Writes the CommonJS build for environments that cannot `require` ES modules: Jest, and Node.js before 20.19. The
+ * library is one file, and each entry point exports its part. Threads still run the ES modules. The type declarations
+ * are written for CommonJS and re-exported for ES modules.
  */
 async function writeRequired(folder: string, entries: readonly string[]): Promise<void> {
   const parts = entries.map((entry, index) => `export * as p${index} from './${entry}.js';`);
@@ -146,7 +147,7 @@ async function writeRequired(folder: string, entries: readonly string[]): Promis
     readFileSync(page, 'utf8').replace(/export \{ (\w+) \};[^]*/, 'module.exports = { $1 };\n'),
   );
   writeFileSync(page, `export { PAGE_FILES } from '${PAGE.replace(/js$/, 'cjs')}';\n`);
-  // Jest has no `import()` either, unless it is asked for.
+  // Jest also lacks `import()` unless it is enabled with a flag.
   const text = (outputFiles[0]?.text ?? '')
     .replaceAll(PAGE, PAGE.replace(/js$/, 'cjs'))
     .replace(/\bimport\(("[^"]+")\)/g, 'Promise.resolve(require($1))');
@@ -164,7 +165,9 @@ async function writeRequired(folder: string, entries: readonly string[]): Promis
   }
 }
 
-/** Cycles are the linter's matter, and the compiler's helpers begin with a `this` that is nothing. */
+/**
+ * Fails on warnings, except for cycles, which the linter checks, and the top-level `this` in the compiler's helpers.
+ */
 const onLog: LogHandler = (level, log) => {
   if (level !== 'warn' || log.code === 'CIRCULAR_DEPENDENCY' || log.code === 'THIS_IS_UNDEFINED') return;
   throw new Error(`bundling: ${log.message}`);
@@ -180,7 +183,7 @@ async function write(
   const bundle = await rollup({ input, external: /^[^./]/, plugins: [plugin], onLog });
   const manualChunks = (id: string): string | undefined => {
     const place = placeOf(id);
-    // an entry that had types of another in its file would export them too, under one letter each
+    // Shared types get their own file. An entry point that contained them would export them under one-letter names.
     if (extension === '.d.ts') return Object.values(input).includes(id) ? undefined : 'types';
     if (STANDS_ALONE.test(place)) return undefined;
     if (IMPORTS.test(place)) return 'imports';
@@ -191,7 +194,7 @@ async function write(
   await bundle.close();
 }
 
-/** Bundles what is built into a folder that is made anew. */
+/** Bundles the compiler's output into `target`, and replaces its previous contents. */
 export async function bundlePackage(target: string): Promise<void> {
   const places = new Set(ENTRIES.map((entry) => `${entry}.js`));
   const typed = ENTRIES.filter((entry) => entry !== 'kv/tools/cli/main');
@@ -209,8 +212,8 @@ export async function bundlePackage(target: string): Promise<void> {
 }
 
 /**
- * A copy of dist/ for tests, in which each module of the library only passes on its part of a bundle: a thread loads
- * three files in place of five hundred, and a test can still import any module.
+ * Makes a copy of dist/ for tests, in which each module of the library re-exports its part of a bundle. A thread then
+ * loads three files instead of hundreds, and a test can still import any module.
  */
 export async function joinModules(target: string): Promise<void> {
   cpSync(compiled, target, { recursive: true, filter: (path) => !/\.(?:map|d\.ts)$/.test(path) });

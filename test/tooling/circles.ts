@@ -1,4 +1,4 @@
-/** Folders that import each other, at any depth. Circles of files are the linter's. */
+/** Finds import cycles between directories at any depth. The linter finds cycles between files. */
 import { dirname, join } from 'node:path/posix';
 
 interface Text {
@@ -6,13 +6,13 @@ interface Text {
   readonly text: string;
 }
 
-/** Both paths, cut behind the first part in which they differ: two things that lie in one folder. */
+/** Truncates both paths after the first segment in which they differ, which gives two siblings. */
 function neighbours(from: string, to: string): readonly [string, string] {
   const depth = from.split('/').findIndex((part, i) => part !== to.split('/')[i]) + 1;
   return [from.split('/', depth).join('/'), to.split('/', depth).join('/')];
 }
 
-/** Every arrow that is part of a circle, as `a -> b`. */
+/** Returns every dependency that is part of a cycle, as `a -> b`. */
 export function findCircles(texts: readonly Text[]): string[] {
   const arrows = new Map<string, Set<string>>();
   for (const { path, text } of texts) {

@@ -1,17 +1,17 @@
-/** Tests start thousands of programs: what each start can be spared. */
+/** The environment variables for tests. Tests start thousands of OS processes, so startup time matters. */
 
 const CERTIFICATES = 'NODE_EXTRA_CA_CERTS';
 const SET_ASIDE = `TESTS_${CERTIFICATES}`;
 
-/** `cache`: a folder for compiled code, which Node keeps since 22. */
+/** `cache` is the directory for the compile cache of Node.js 22 and later. */
 export function forTests(cache: string): NodeJS.ProcessEnv {
-  // with these Node 20 reads all certificates that it knows, which takes longer than the rest of its start
+  // With this variable, Node.js 20 loads all root certificates at startup, which more than doubles its startup time.
   const { [CERTIFICATES]: certificates, ...rest } = process.env;
   return {
     [SET_ASIDE]: certificates,
-    // coverage would be less exact
+    // The compile cache makes coverage less precise.
     NODE_COMPILE_CACHE: rest['NODE_V8_COVERAGE'] === undefined ? cache : undefined,
-    // idle schedulers would spin, on cores that others need
+    // Idle BEAM schedulers would otherwise busy-wait on cores that other tests need.
     ERL_AFLAGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
     ...rest,
     // On a CI runner in a pod, local mode would be refused.
@@ -19,7 +19,7 @@ export function forTests(cache: string): NodeJS.ProcessEnv {
   };
 }
 
-/** Only npm leaves the machine, and may need the certificates for that. */
+/** Restores the extra certificates for npm, which is the only command that connects to other machines. */
 export function forNpm(): NodeJS.ProcessEnv {
   return { [CERTIFICATES]: process.env[SET_ASIDE], ...process.env };
 }

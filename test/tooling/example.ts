@@ -1,4 +1,4 @@
-/** `npm run example`: the list of examples, as their README has it. `npm run example -- NAME` runs one. */
+/** `npm run example` lists the examples from their README, and `npm run example -- NAME` runs one. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,10 +7,10 @@ import { repositoryRoot } from './repository.ts';
 const readme = readFileSync(join(repositoryRoot, 'examples', 'README.md'), 'utf8');
 const rows = Array.from(
   readme.matchAll(/^\| \[`([\w-]+)`\]\((\S+)\) +\| (.*?) *\|$/gm),
-  ([, name = '', file = '', question]) => ({
+  ([, name = '', file = '', description]) => ({
     name,
-    question,
-    // some link to the part that is worth copying
+    description,
+    // Some rows link to a file other than the entry point.
     program: file.endsWith('.test.ts') ? file.replace(/ts$/, 'js') : `${name}/main.js`,
   }),
 );
@@ -18,13 +18,13 @@ const [name, ...more] = process.argv.slice(2);
 const chosen = rows.find((row) => row.name === name);
 
 if (name === undefined) {
-  for (const { name: one, question } of rows) console.log(`${one.padEnd(14)}${question}`);
+  for (const { name: one, description } of rows) console.log(`${one.padEnd(15)}${description}`);
   console.log('\nnpm run -s example -- NAME runs one of them.');
 } else if (chosen !== undefined) {
   const program = join(repositoryRoot, 'dist', 'examples', chosen.program);
   process.argv = [process.execPath, program, ...more];
   await import(pathToFileURL(program).href);
 } else {
-  console.error(`there is no example ${name}; there are ${rows.map((row) => row.name).join(', ')}`);
+  console.error(`There is no example ${name}. The examples are ${rows.map((row) => row.name).join(', ')}`);
   process.exitCode = 2;
 }

@@ -1,4 +1,4 @@
-/** The table of features names tests that exist. */
+/** Checks that every test named in FEATURES.md exists. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ function findReferences(markdown: string): Reference[] {
   return [...found].map(([, file = '', name = '']) => ({ file, name }));
 }
 
-/** What is wrong with a reference: the name must stand at the beginning of a string of the file. */
+/** Returns the problem with a reference, if any. A string in the file must start with the test's name. */
 function findProblem({ file, name }: Reference): string | undefined {
   const path = join(repositoryRoot, 'test', file);
   if (!existsSync(path)) return `no such file: ${file}`;
@@ -23,7 +23,7 @@ function findProblem({ file, name }: Reference): string | undefined {
   return ["'", '"', '`'].some((quote) => text.includes(quote + name)) ? undefined : `no such test: ${file}: ${name}`;
 }
 
-test('every test that the table of features names is there', () => {
+test('every test named in the table of features exists', () => {
   const references = findReferences(readFileSync(join(repositoryRoot, 'test', 'FEATURES.md'), 'utf8'));
   assert.ok(references.length > 40);
   assert.deepEqual(
@@ -32,7 +32,7 @@ test('every test that the table of features names is there', () => {
   );
 });
 
-test('a test that is not there is found out', () => {
+test('a reference to a missing file or test is reported', () => {
   const gone = ['kv/gone.test.ts: x', `tooling/features.unit.test.ts: ${'no'} such words`];
   assert.deepEqual(findReferences(gone.map((reference) => `\`${reference}\``).join(' and ')).map(findProblem), [
     'no such file: kv/gone.test.ts',

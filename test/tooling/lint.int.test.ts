@@ -1,7 +1,6 @@
 /**
- * Shows that the lint settings catch what they are there to catch: each case plants one offence in a folder laid out
- * like the repository, and the linter must name exactly the expected rule. The clean case shows that it does not cry
- * always.
+ * Negative controls for the lint settings. Each case plants one violation in a directory with the repository's layout,
+ * and the linter must report exactly the expected rule. A clean case checks for false positives.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -18,7 +17,7 @@ interface Finding {
   readonly filename: string;
 }
 
-/** What the linter finds in these files. It looks at all of them together: its start is most of what it costs. */
+/** Lints all files in one run, because startup dominates the linter's time. */
 function lint(files: Files): readonly Finding[] {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-lint-'));
   try {
@@ -58,7 +57,7 @@ const planted: readonly (readonly [what: string, path: string, text: string, rul
   ['globalThis.setTimeout in kv', 'kv/a.ts', 'globalThis.setTimeout(() => {}, 1);', properties],
   ['crypto.randomUUID in kv', 'kv/a.ts', 'export const a = crypto.randomUUID();', globals],
   ['imported random bytes', 'kv/a.ts', "export { randomBytes } from 'node:crypto';", imports],
-  ['random bytes beside the hash of terms', 'runtime/term/a.ts', "export { randomBytes } from 'node:crypto';", imports],
+  ['imported random bytes in runtime/term', 'runtime/term/a.ts', "export { randomBytes } from 'node:crypto';", imports],
   ['imported timers', 'runtime/dist/a.ts', "export { setTimeout } from 'node:timers/promises';", imports],
   ['node:net in the Paxos core', 'kv/paxos/a.ts', "export { connect } from 'node:net';", imports],
   ['node:buffer in the Paxos core', 'kv/paxos/a.ts', "export { Buffer } from 'node:buffer';", imports],
@@ -87,7 +86,7 @@ const planted: readonly (readonly [what: string, path: string, text: string, rul
   ],
 ];
 
-/** Two files that import each other. */
+/** Returns two files that import each other. */
 function circle(at: string, a: string, b: string): Files {
   return { [`${at}/a.ts`]: `import ${a}`, [`${at}/b.ts`]: `import ${b}` };
 }
@@ -99,10 +98,10 @@ const circleOfTypes = (at: string): Files =>
     "type { A } from './a.ts';\nexport interface B {\n  readonly a: A;\n}\n",
   );
 
-/** What is refused, by what it is: the files, and the one rule that says so. */
+/** Each violation, with its files and the rule that must report it. */
 const refused: readonly (readonly [what: string, files: Files, rule: string])[] = [
   ...planted.map(([what, path, text, rule], i) => {
-    // each has a path of its own
+    // Each violation gets its own path.
     return [what, { [path.replace('a.ts', `a${i}.ts`)]: `${text}\n` }, rule] as const;
   }),
   [
@@ -115,7 +114,7 @@ const refused: readonly (readonly [what: string, files: Files, rule: string])[] 
     'import(no-cycle)',
   ],
   ...['runtime/process', 'supervisors/start', 'kv/bucket', 'kv'].map(
-    (at) => [`a circle of types alone in ${at}`, circleOfTypes(at), 'import(no-cycle)'] as const,
+    (at) => [`a type-only import cycle in ${at}`, circleOfTypes(at), 'import(no-cycle)'] as const,
   ),
 ];
 
@@ -125,13 +124,13 @@ before(() => {
 });
 
 for (const [what, files, rule] of refused) {
-  test(`${what} is refused`, () => {
+  test(`the linter rejects ${what}`, () => {
     const rules = found.filter(({ filename }) => filename in files).map(({ code }) => code);
     assert.deepEqual([...new Set(rules)], [rule]);
   });
 }
 
-test('what is allowed passes: the clock in runtime/env.ts, node:buffer in the codec, timers and circles of types in tests', () => {
+test('the linter allows the clock in runtime/env.ts, node:buffer in the codec, and timers and type cycles in tests', () => {
   const allowed = lint({
     'runtime/env.ts': 'export const now = (): number => Date.now() + performance.now() + Math.random();\n',
     'runtime/codec/a.ts': "export { Buffer } from 'node:buffer';\n",

@@ -1,4 +1,4 @@
-/** Shows that the package check accepts a sound package and refuses broken ones. */
+/** Checks that the package check accepts a valid package and rejects broken ones. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -37,7 +37,7 @@ function check(changedManifest: object, changedFiles: Readonly<Record<string, st
   }
 }
 
-test('a sound package passes', () => check({}));
+test('a valid package passes the check', () => check({}));
 
 test('a package with an install script is refused', () => {
   assert.throws(() => check({ scripts: { postinstall: 'node a.js' } }), /install script: postinstall/);
@@ -74,7 +74,7 @@ test('a package whose command fails is refused', () => {
   assert.throws(() => check({}, { 'cli.js': '#!/usr/bin/env node\nprocess.exit(3);\n' }), /--help ended with 3/);
 });
 
-test('a package whose command prints something else than it should is refused', () => {
+test('a package whose command prints unexpected output is refused', () => {
   check({}, {}, [['any'], 'usage: small-sample\n']);
   assert.throws(() => check({}, {}, [['any'], 'something else\n']), /small-sample any printed usage/);
 });

@@ -1,8 +1,8 @@
 /**
- * Checks the package that users would get: packs it, lets publint and attw judge the tarball, installs it into an empty
- * folder, imports every export there, compiles a program that uses the types of every export, and runs the command.
+ * Checks the published package. It packs the tarball, runs publint and attw on it, and installs it into an empty
+ * project. There it imports every export, compiles against the types of every export, and runs the CLI.
  *
- * `checkPackage` takes the folder to pack, so that the tests can show that a broken package is refused.
+ * `checkPackage` takes the directory to pack, so that tests can show that it rejects a broken package.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -39,9 +39,9 @@ function run(what: string, cwd: string, program: string, args: readonly string[]
 const runTool = (what: string, cwd: string, path: string, ...args: readonly string[]): string =>
   run(what, cwd, process.execPath, [join(repositoryRoot, 'node_modules', path), ...args]);
 
-/** Gives the path of the tarball. */
+/** Returns the path of the tarball. */
 export function pack(folder: string, target: string): string {
-  // Packing runs no script: what is packed is what the caller has built.
+  // Skip `prepack`, because the caller has already built the files.
   const output = run('npm pack', folder, 'npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', target]);
   const parsed: unknown = JSON.parse(output);
   const report = (Array.isArray(parsed) ? parsed[0] : Object.values(parsed as object)[0]) as { filename: string };
@@ -49,8 +49,8 @@ export function pack(folder: string, target: string): string {
 }
 
 /**
- * Makes a folder that packs as this repository does after its prepack: others may run or pack the repository at the
- * same time.
+ * Fills a directory with the package as it is after `prepack`. Packing in place would disturb other commands that use
+ * dist/ at the same time.
  */
 export async function stageRepository(folder: string): Promise<string> {
   await bundlePackage(join(folder, 'dist', 'package'));
@@ -72,12 +72,12 @@ function checkManifest(manifest: Manifest, installed: string): void {
     if (path.endsWith('.json')) continue;
     const types = typesOf(target);
     if (types === undefined || !existsSync(join(installed, types))) {
-      throw new PackageProblem(`the export ${path} has no types (${types ?? 'none named'})`);
+      throw new PackageProblem(`the export ${path} has no types (${types ?? 'no types condition'})`);
     }
   }
 }
 
-/** Dependencies that would run code at install time. */
+/** Rejects dependencies that have install scripts. */
 function checkDependencies(consumer: string): void {
   const lock = JSON.parse(readFileSync(join(consumer, 'package-lock.json'), 'utf8')) as {
     packages: Record<string, { hasInstallScript?: boolean }>;
@@ -86,7 +86,7 @@ function checkDependencies(consumer: string): void {
   if (scripted.length > 0) throw new PackageProblem(`install scripts in dependencies: ${scripted.join(', ')}`);
 }
 
-/** As where modules cannot be required: in Jest, and on older versions of Node. */
+/** Requires every export with `require(esm)` disabled, as in Jest and in older versions of Node.js. */
 function requireExports({ name, exports }: Manifest, consumer: string): void {
   const required = Object.keys(exports).filter((path) => (exports[path] as Target).require !== undefined);
   writeFileSync(join(consumer, 'use.cjs'), required.map((path) => `require('${name + path.slice(1)}');\n`).join(''));
@@ -95,7 +95,7 @@ function requireExports({ name, exports }: Manifest, consumer: string): void {
   run('requiring every export', consumer, process.execPath, [...flags, 'use.cjs']);
 }
 
-/** Imports every export as users do, in JavaScript and in TypeScript, also in CommonJS. */
+/** Uses every export from JavaScript and TypeScript, both as an ES module and from CommonJS. */
 function useExports(manifest: Manifest, consumer: string): void {
   const names = Object.keys(manifest.exports)
     .filter((path) => !path.endsWith('.json'))
@@ -133,10 +133,10 @@ function runCommands(manifest: Manifest, consumer: string, smoke: Smoke): void {
   }
 }
 
-/** Arguments for the package's command that make it do its work, and what it prints then. */
+/** The arguments of a smoke test for the package's CLI, and the expected output. */
 export type Smoke = readonly [args: readonly string[], printed: string];
 
-/** Throws with what is wrong with the package that the folder packs to. */
+/** Packs the directory, and throws if the package has a problem. */
 export function checkPackage(folder: string, smoke: Smoke = [[], '']): void {
   const work = mkdtempSync(join(tmpdir(), 'quorate-package-'));
   try {
@@ -163,10 +163,10 @@ export function checkPackage(folder: string, smoke: Smoke = [[], '']): void {
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-staged-'));
   try {
-    // A node with its worker thread, its wire and its store; of a number that nobody is likely to use.
+    // This starts a node with its worker thread, network and store. Its number is unlikely to be in use.
     const node = ['node', '987', '--data-dir', 'state', '--wait', '0', '--eval', "(await put('apple', 1)).error"];
     checkPackage(await stageRepository(folder), [node, "'no_quorum'\n"]);
-    console.log('the package installs into an empty folder, and every export works there with its types');
+    console.log('The package installs into an empty project, and every export works with its types.');
   } catch (error) {
     if (!(error instanceof PackageProblem)) throw error;
     console.error(error.message);

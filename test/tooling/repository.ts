@@ -1,4 +1,4 @@
-/** Where the repository is, and the texts in it: what is neither installed nor built nor git's own. */
+/** Locates the repository and reads its text files, except for dependencies, build output and Git's files. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url';
 export const repositoryRoot: string = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 
 /**
- * How the name of a copy of dist/ begins, which is there while all tests run. Node sorts the files, and these after
- * dist/: its simulations take longest, and would leave all cores but one idle at the end.
+ * The name prefix of the bundled copy of dist/ that exists during a test run. It sorts after `dist/`, so Node.js starts
+ * the long simulations in dist/ first. If they ran last, they would leave most cores idle.
  */
 export const JOINED = 'dist_';
 

@@ -1,4 +1,4 @@
-/** What the tests stand on: the runner's arguments, and that nothing of a test outlives it or is in another's way. */
+/** Tests the test infrastructure: the runner's arguments, the cleanup of OS processes and the reservation of ports. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,21 +10,21 @@ import { freePort } from '../kit/ports.ts';
 import type { Report } from './reporter.ts';
 import { repositoryRoot } from './repository.ts';
 
-/** As if no test runner had started it. */
+/** Runs Node.js outside the context of the test runner. */
 function runNode(...args: readonly string[]): { readonly status: number | null; readonly stdout: string } {
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   return spawnSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8', env, timeout: 120_000 });
 }
 
 for (const pattern of [['--test-name-pattern=one sitting'], ['--test-name-pattern', 'one sitting']]) {
-  test(`${pattern.join(' ')} chooses tests, not files`, () => {
+  test(`the option ${pattern.join(' ')} selects tests, not files`, () => {
     const { status, stdout } = runNode('dist/test/run.js', 'tooling/size', ...pattern);
     assert.match(stdout, /^1 test files on Node[^]* pass 1\n/);
     assert.equal(status, 0, stdout);
   });
 }
 
-test('a clean-up that throws leaves no program behind, and the file ends', (t) => {
+test('a cleanup hook that throws does not leak an OS process or hang the test file', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-hooks-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const kit = join(repositoryRoot, 'dist', 'test', 'kit', 'programs.js');
@@ -47,7 +47,7 @@ test('a clean-up that throws leaves no program behind, and the file ends', (t) =
   assert.throws(() => process.kill(Number(pid), 0), { code: 'ESRCH' });
 });
 
-test('the reporter tells timeouts from failed assertions, and measures each file', (t) => {
+test('the reporter distinguishes timeouts from failed assertions, and measures each file', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-reporter-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'fails.test.js');
@@ -82,7 +82,7 @@ test('an unknown option, an unknown tier and a word that matches no file are ref
   }
 });
 
-test('while a test has a port, the sign that it is taken keeps it from others', async () => {
+test('freePort reserves a port by listening on the next port', async () => {
   const port = await freePort();
   const server = createServer();
   const listening = new Promise((resolve, reject) => {

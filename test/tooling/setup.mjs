@@ -1,12 +1,9 @@
 /**
- * The first step of every npm script. Makes a checkout ready, then runs a program of it in this same process:
+ * The first step of every npm script: `node test/tooling/setup.mjs [dist/program.js [arguments]]`. It installs the
+ * dependencies and builds the sources if they are missing or stale, and then runs the script in this OS process.
  *
- *   node test/tooling/setup.mjs [dist/program.js [arguments]]
- *
- * Ready means: the dependencies of the lock file are installed, and the build is that of the present sources. What is
- * missing or stale is made, with one line on stderr for each; when nothing is, this takes a few file look-ups. Two
- * starts at once are safe: one works, the other waits. Plain JavaScript, without dependencies, and parsed by old
- * versions of Node too, so that those get an error they can act on.
+ * Concurrent runs are safe, because one waits for the other. This file is plain JavaScript without dependencies. Old
+ * versions of Node.js must be able to parse it, so that their users get a helpful error.
  */
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -19,7 +16,7 @@ async function setUp(root) {
   if (dependenciesAreFresh(root) && buildIsFresh(root)) return;
   const { withLock } = await import('./setup/lock.mjs');
   await withLock(join(root, 'dist', '.setup-lock'), () => {
-    // Another start may have done it while this one waited for the lock.
+    // Another run may have done the work while this one waited for the lock.
     if (!dependenciesAreFresh(root)) installDependencies(root);
     if (!buildIsFresh(root)) build(root);
   });
@@ -46,7 +43,7 @@ async function main() {
 }
 
 main().catch((error) => {
-  // A set-up problem is told in one line; anything else is a bug of the program, and its stack is wanted.
+  // A setup problem is printed as one line. Any other error is a bug, so its stack trace is printed.
   console.error(error.isSetUpError || error.message.startsWith('this is Node') ? 'quorate: ' + error.message : error);
   process.exitCode = 1;
 });

@@ -1,4 +1,4 @@
-/** The set-up of a fresh clone, on small projects in temporary folders with the real compiler and the real npm. */
+/** Tests the setup of a fresh clone, using small temporary projects with the real compiler and npm. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import {
@@ -24,7 +24,7 @@ const write = (path: string, text: string): void => {
   writeFileSync(join(root, path), text);
 };
 
-/** A project of one folder that builds with this repository's compiler and settings. */
+/** Creates a project with one source directory that uses this repository's compiler and settings. */
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'quorate-setup-'));
   for (const path of [
@@ -70,13 +70,13 @@ function setUpLater(...args: readonly string[]): Promise<Run> {
   });
 }
 
-test('the first start builds and says so, the second does nothing', () => {
+test('the first run builds the project, and the second run does not', () => {
   assert.deepEqual({ ...setUp('dist/kv/main.js', 'a', '--b') }.stdout, 'first a --b\n');
   const second = setUp('dist/kv/main.js');
   assert.deepEqual([second.status, second.stdout, second.stderr], [0, 'first \n', '']);
 });
 
-test('a changed source is built, whether its time went forward or back', () => {
+test('a changed source is rebuilt even if its modification time went back', () => {
   setUp();
   write('kv/main.ts', "console.log('second');\n");
   utimesSync(join(root, 'kv/main.ts'), 1000, 1000);
@@ -84,7 +84,7 @@ test('a changed source is built, whether its time went forward or back', () => {
   assert.deepEqual([stdout, stderr], ['second\n', 'quorate: building ...\n']);
 });
 
-test('an output that somebody removed is made again, one whose source is gone is removed', () => {
+test('a deleted output is rebuilt, and the output of a deleted source is removed', () => {
   write('kv/deep/old.ts', 'export const old = 1;\n');
   setUp();
   assert.ok(existsSync(join(root, 'dist/kv/deep/old.js')));
@@ -94,7 +94,7 @@ test('an output that somebody removed is made again, one whose source is gone is
   assert.ok(!existsSync(join(root, 'dist/kv/deep')));
 });
 
-test('what package.json names in dist/package/ is what was built, also where bundles were', () => {
+test('the entry points in dist/package/ re-export the current build and replace earlier bundles', () => {
   const exports = { '.': { types: './dist/package/kv/main.d.ts', default: './dist/package/kv/main.js' } };
   write('package.json', JSON.stringify({ name: 'sample', type: 'module', exports }));
   write('dist/package/kv.js', 'a former bundle');
@@ -103,7 +103,7 @@ test('what package.json names in dist/package/ is what was built, also where bun
   assert.ok(!existsSync(join(root, 'dist/package/kv.js')));
 });
 
-test('sources that do not compile end the start with one line, and are tried again', () => {
+test('a compile error fails the run, and the next run compiles again', () => {
   write('kv/main.ts', 'export const a: number = "b";\n');
   for (const attempt of [1, 2]) {
     const { status, stderr } = setUp('dist/kv/main.js');
@@ -114,7 +114,7 @@ test('sources that do not compile end the start with one line, and are tried aga
   }
 });
 
-test('two starts at once both work, and one of them waits for the other', async () => {
+test('concurrent runs all succeed, and only one of them builds', async () => {
   const runs = await Promise.all([
     setUpLater('dist/kv/main.js'),
     setUpLater('dist/kv/main.js'),
@@ -134,14 +134,14 @@ test('the lock of a process that died is taken over', () => {
   assert.ok(!existsSync(join(root, 'dist/.setup-lock')));
 });
 
-test('linked dependencies that do not match are not touched', () => {
+test('a symlinked node_modules that does not match the lock file is reported and left unchanged', () => {
   write('package-lock.json', '{ "lockfileVersion": 3, "packages": { "node_modules/gone": { "version": "1.0.0" } } }');
   const { status, stderr } = setUp();
   assert.deepEqual([status, /node_modules is a link and does not match/.test(stderr)], [1, true]);
 });
 
 test('dependencies are installed from the lock file when missing and when stale', () => {
-  // A package in the project itself, so that npm needs no network; it is the compiler too, one that writes a constant.
+  // A local package stands in for the compiler, so npm needs no network.
   rmSync(join(root, 'node_modules'));
   write('compiler/package.json', '{ "name": "typescript", "version": "1.0.0" }');
   write(
@@ -177,7 +177,7 @@ test('dependencies are installed from the lock file when missing and when stale'
   assert.match(readFileSync(join(root, 'node_modules/.package-lock.json'), 'utf8'), /2\.0\.0/);
 });
 
-test('an old Node is told what is needed', () => {
+test('an unsupported version of Node.js gets an error that names the required version', () => {
   const script = readFileSync(join(root, 'test/tooling/setup.mjs'), 'utf8').replace(
     'NODE_MAJOR_MIN = 20',
     'NODE_MAJOR_MIN = 999',

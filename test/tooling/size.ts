@@ -1,4 +1,4 @@
-/** How large a part of the sources is: the Paxos core must stay small enough to be read in one sitting. */
+/** Counts the lines of code in a directory, to keep the Paxos core small enough to read in one sitting. */
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { repositoryRoot } from './repository.ts';
@@ -6,7 +6,7 @@ import { repositoryRoot } from './repository.ts';
 interface Size {
   readonly files: number;
   readonly lines: number;
-  /** Lines that are neither empty nor all comment. */
+  /** The number of lines that are neither blank nor comments. */
   readonly codeLines: number;
 }
 
@@ -28,7 +28,7 @@ export function measureFolder(folder: string): Size {
 }
 
 export function describeSize(folder: string): string {
-  if (!existsSync(join(repositoryRoot, folder))) return `${folder}: not there`;
+  if (!existsSync(join(repositoryRoot, folder))) return `${folder}: does not exist`;
   const { files, lines, codeLines } = measureFolder(folder);
   return `${folder}: ${files} files, ${codeLines} lines of code, ${lines} with comments`;
 }

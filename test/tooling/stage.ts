@@ -1,7 +1,7 @@
 /**
- * Makes the folder of `TESTS_PACKAGE` (test/kit/package.ts): `node dist/test/tooling/stage.js FOLDER`. It has what is
- * packed for users, the packages that this needs, and programs: the examples, which import the package by its name, and
- * those of tests, which import it where the repository has it.
+ * Creates the directory for `TESTS_PACKAGE` (see test/kit/package.ts): `node dist/test/tooling/stage.js DIRECTORY`. It
+ * contains the published package, its dependencies, the examples and the test applications. The examples import the
+ * package by name, and the test applications import it by its path in the repository.
  */
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

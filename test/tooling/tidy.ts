@@ -1,25 +1,24 @@
 /**
- * What the repository asks of every text in it, as a pure function from path and text to complaints. Rules that need to
- * understand the code (functions over 70 lines, banned calls, import cycles) are the linter's, see oxlint.json; here
- * are those that plain text tells.
+ * The repository rules that can be checked on plain text, as a pure function from a file to its problems. Rules that
+ * need a parser, such as function length, banned calls and import cycles, are in oxlint.json.
  */
 import { dirname, join } from 'node:path/posix';
 
 export const LINE_CHARACTERS_MAX = 160;
-/** Of prose, which nobody formats but people; tables may be wider. */
+/** Prettier does not wrap comments. Tables in comments are exempt from this limit. */
 export const COMMENT_CHARACTERS_MAX = 120;
 
 interface Rule {
   readonly name: string;
   readonly applies: (path: string) => boolean;
-  /** What is wrong with a line of that file, or undefined. */
+  /** Returns the problem with a line, or undefined if there is none. */
   readonly check: (line: string, path: string) => string | undefined;
 }
 
 const isCode = (path: string): boolean => /\.(?:ts|mjs)$/.test(path);
 export const isLayer = (path: string): boolean => /^(?:runtime|supervisors|kv)\/.*\.ts$/.test(path);
 
-/** A rule that complains about each line in which the pattern is found. */
+/** Returns a rule that reports each line that matches the pattern. */
 function forbid(name: string, pattern: RegExp, applies: (path: string) => boolean, instead: string): Rule {
   return {
     name,
@@ -31,7 +30,7 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
   };
 }
 
-/** The folders of a floor from below: each may know those before it. */
+/** The directories of each layer, lowest first. Each may import the directories before it. */
 const FLOORS: Readonly<Record<string, string>> = {
   runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
@@ -44,7 +43,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
       return folders.map((folder, i) => [folder, folders.slice(0, i)]);
     }),
   ),
-  // These know less than they might.
+  // These directories have stricter rules than their position implies.
   'runtime/transport': ['runtime/term'],
   'runtime/process': ['runtime/term', 'runtime/codec'],
   'runtime/thread': ['runtime/term', 'runtime/codec', 'runtime/process', 'runtime/transport'],
@@ -53,7 +52,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const FOR_ALL =
   /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|hash|key|key-map|sets)\.ts$/;
 
-/** `kv/bucket` of whatever lies in it. */
+/** Returns the first two segments of a path, such as `kv/bucket`. */
 const folderOf = (path: string): string => path.split('/', 2).join('/');
 
 /** The repository path of the file that a line imports, if the import is relative. */
@@ -85,31 +84,41 @@ function checkImport(line: string, path: string): string | undefined {
   const isOfOtherFloor = dirname(from) !== dirname(to);
   if (isOfOtherFloor || to === from || FOR_ALL.test(target) || MAY_IMPORT[from]?.includes(to) === true)
     return undefined;
-  return `${from} may not know ${target}, see ARCHITECTURE.md`;
+  return `${from} may not import ${target}; see ARCHITECTURE.md`;
 }
 
-// Spelled in halves, so that this file does not complain about itself.
+// The words are split, so that this file does not match its own rule.
 const MARKERS = new RegExp(`\\b(?:${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX', 'HA' + 'CK'].join('|')})\\b`);
 
 const RULES: readonly Rule[] = [
   forbid('leftover', MARKERS, () => true, 'do it now, or open an issue'),
   forbid('only', /\.only\(|\bonly: true/, isCode, 'it would hide all other tests'),
-  forbid('machine-path', /(?<![\w.~-])\/(?:home|Users|root|work)\/[\w.]/, () => true, 'the path of one machine'),
-  forbid('registry', /https?:\/\/(?!registry\.npmjs\.org\/)[^/\s"']*registry[^/\s"']*/, () => true, 'a private host'),
+  forbid(
+    'machine-path',
+    /(?<![\w.~-])\/(?:home|Users|root|work)\/[\w.]/,
+    () => true,
+    'use a path that does not depend on the machine',
+  ),
+  forbid(
+    'registry',
+    /https?:\/\/(?!registry\.npmjs\.org\/)[^/\s"']*registry[^/\s"']*/,
+    () => true,
+    'use the public registry',
+  ),
   forbid('clock', /\bnew Date\(\)/, (path) => isLayer(path) && path !== 'runtime/env.ts', 'use env.systemTime()'),
   forbid(
-    'heirs',
+    'instanceof',
     /\binstanceof (?:Pid|Ref|Atom)\b/,
     (path) => isLayer(path) && !/^runtime\/term\/(?:pid|ref|atom)\.ts$/.test(path),
-    'what only inherits from one passes too: use isPid, isRef or isAtom',
+    'instanceof also accepts derived objects; use isPid, isRef or isAtom',
   ),
   forbid(
     'export-star',
     /^export \* from/,
     (path) => /(?:index|internal)\.ts$/.test(path),
-    'list the names, each is a decision',
+    'list the exported names explicitly',
   ),
-  { name: 'arrow', applies: (path) => folderOf(path) in MAY_IMPORT, check: checkImport },
+  { name: 'import-order', applies: (path) => folderOf(path) in MAY_IMPORT, check: checkImport },
   { name: 'backend', applies: (path) => folderOf(path) === 'kv/coordination', check: checkCoordinationImport },
   { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
@@ -128,7 +137,7 @@ const RULES: readonly Rule[] = [
   },
 ];
 
-/** Complaints about one file, each as `path:line: rule: what`. */
+/** Returns the problems of one file, each as `path:line: rule: message`. */
 export function findProblems(path: string, text: string): string[] {
   const lines = text.split('\n');
   const problems: string[] = [];
@@ -141,7 +150,7 @@ export function findProblems(path: string, text: string): string[] {
   }
   const isEmptyModule = text.trim() === 'export {};';
   if (isLayer(path) && !isEmptyModule && !/^(?:#!.*\n)?\/\*\*/.test(text)) {
-    problems.push(`${path}:1: header: begin with a comment that says what the file is for`);
+    problems.push(`${path}:1: header: begin with a comment that states the purpose of the file`);
   }
   return problems;
 }

@@ -1,11 +1,11 @@
-/** Keeps the repository tidy, and shows for each rule that it catches what it is there to catch. */
+/** Applies the rules of tidy.ts to the repository, and has negative controls for the rules. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findCircles } from './circles.ts';
 import { readRepositoryTexts } from './repository.ts';
 import { findProblems, isLayer } from './tidy.ts';
 
-test('every text of the repository keeps the rules', () => {
+test('every text file in the repository follows the rules', () => {
   const texts = readRepositoryTexts();
   assert.ok(texts.some(({ path }) => path === 'runtime/env.ts') && texts.some(({ path }) => path === 'package.json'));
   assert.deepEqual(
@@ -23,13 +23,13 @@ const planted: readonly (readonly [rule: string, path: string, text: string])[] 
   ['machine-path', 'README.md', `see /${'home'}/me/notes\n`],
   ['registry', 'package-lock.json', `"resolved": "https://npm-${'registry'}.example.com/a.tgz"\n`],
   ['clock', 'runtime/a.ts', `${header}const now = new ${'Date'}();\n`],
-  ['heirs', 'kv/a.ts', `${header}const is = a instanceof Pid;\n`],
+  ['instanceof', 'kv/a.ts', `${header}const is = a instanceof Pid;\n`],
   ['export-star', 'runtime/index.ts', `${header}export * from './a.ts';\n`],
-  ['arrow', 'kv/membership/a.ts', `${header}import type {\n  A,\n} from '../bucket/a.ts';\n`],
-  ['arrow', 'kv/bucket/a.ts', `${header}import { a } from '../operations/run-request.ts';\n`],
-  ['arrow', 'supervisors/server/a.ts', `${header}import { a } from '../task/task.ts';\n`],
-  ['arrow', 'runtime/codec/a.ts', `${header}export type A = import('../process/a.ts').A;\n`],
-  ['arrow', 'runtime/node/a.ts', `${header}import { a } from '../internal.ts';\n`],
+  ['import-order', 'kv/membership/a.ts', `${header}import type {\n  A,\n} from '../bucket/a.ts';\n`],
+  ['import-order', 'kv/bucket/a.ts', `${header}import { a } from '../operations/run-request.ts';\n`],
+  ['import-order', 'supervisors/server/a.ts', `${header}import { a } from '../task/task.ts';\n`],
+  ['import-order', 'runtime/codec/a.ts', `${header}export type A = import('../process/a.ts').A;\n`],
+  ['import-order', 'runtime/node/a.ts', `${header}import { a } from '../internal.ts';\n`],
   ['runtime-import', 'kv/bucket/a.ts', `${header}import type { Pid } from '../../runtime/term/pid.ts';\n`],
   ['runtime-import', 'supervisors/a.ts', `${header}export { a } from '../runtime/env.ts';\n`],
   ['line-length', 'test/a.ts', `const a = '${'x'.repeat(200)}';\n`],
@@ -38,13 +38,13 @@ const planted: readonly (readonly [rule: string, path: string, text: string])[] 
 ];
 
 for (const [rule, path, text] of planted) {
-  test(`a planted problem of the kind ${rule} in ${path} is found`, () => {
+  test(`the rule ${rule} reports a violation in ${path}`, () => {
     const rules = findProblems(path, text).map((problem) => problem.split(': ')[1]);
     assert.deepEqual(rules, [rule]);
   });
 }
 
-test('a folder may import what is below it, and what is there for all', () => {
+test('a directory may import lower directories and shared modules', () => {
   const known = ['./b.ts', '../membership/a.ts', '../key.ts', '../../runtime/index.ts', '../../runtime/internal.ts'];
   const text = known.map((path) => `import '${path}';\n`).join('');
   assert.deepEqual(findProblems('kv/bucket/a.ts', header + text), []);
@@ -71,7 +71,7 @@ test('a long file with a header and a link to the public registry are accepted',
   assert.deepEqual(findProblems('package-lock.json', '"resolved": "https://registry.npmjs.org/a/-/a-1.tgz"\n'), []);
 });
 
-test('no folders of the library import each other, however deep they lie', () => {
+test('the library has no import cycles between directories at any depth', () => {
   const texts = readRepositoryTexts().filter(({ path }) => isLayer(path));
   assert.deepEqual(findCircles(texts), []);
   const back = { path: 'kv/storage/keys/a.ts', text: "import type { A } from '../../membership/a.ts';" };

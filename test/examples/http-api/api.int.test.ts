@@ -1,4 +1,4 @@
-/** The web API of examples/http-api, node by node as an HTTP client sees it. */
+/** Tests examples/http-api through HTTP, with one OS process per node. */
 import assert from 'node:assert/strict';
 import { request, Agent } from 'node:http';
 import { test, type TestContext } from 'node:test';
@@ -25,7 +25,7 @@ class Site {
     return new Site(await Machine.create(t), [await freePort(), await freePort(), await freePort()]);
   }
 
-  /** Starts a node with the same command every time. Resolves when it serves. */
+  /** Starts a node, always with the same command, and resolves when it serves HTTP. */
   async start(number: number, ...more: string[]): Promise<RunningCommand> {
     const names = [1, 2, 3].map((other) => `n${other}@127.0.0.1`);
     const name = names[number - 1];
@@ -73,7 +73,7 @@ class Site {
     );
   }
 
-  /** It waits for nothing any more: it has its seat, and all that was decided. */
+  /** Resolves when the node waits for nothing, which means that it votes and has caught up. */
   settled(number: number): Promise<void> {
     return until(
       async () => (await this.health(number)).waits.length === 0,
@@ -97,11 +97,11 @@ async function statusAndBody(answer: Promise<{ status: number; body: unknown }>)
 
 function errorOf(body: unknown): string {
   const { error, message } = body as { error: string; message: string };
-  assert.ok(message.length > 10, 'a sentence says what is wrong');
+  assert.ok(message.length > 10, 'the error has a message');
   return error;
 }
 
-test('one node alone has no quorum and says so; the second makes one, in any order of starts', async (t) => {
+test('a single node reports that it has no quorum, and a second node completes the quorum', async (t) => {
   const site = await Site.create(t);
   await site.start(3);
   const { status, body } = await site.ask(3, '/healthz');
@@ -111,16 +111,16 @@ test('one node alone has no quorum and says so; the second makes one, in any ord
   assert.equal((await site.ask(3, '/kv/early')).status, 503);
   await site.start(1);
   await Promise.all([site.ready(1), site.ready(3)]);
-  assert.deepEqual((await site.ask(1, '/kv/early')).status, 404, 'what was refused was not done');
+  assert.deepEqual((await site.ask(1, '/kv/early')).status, 404, 'the rejected put had no effect');
   assert.deepEqual((await site.put(1, '/kv/early', 2)).body, { value: 2 });
   await site.start(2);
   await site.ready(2);
   assert.deepEqual((await site.put(2, '/kv/early', 3)).body, { value: 2 });
 });
 
-test('what requests are answered: values, methods, paths, bad input', async (t) => {
+test('the API handles values, methods, paths and invalid input', async (t) => {
   const { site } = await three(t);
-  await t.test('any JSON is a value and comes back the same from another node', async () => {
+  await t.test('any JSON value can be stored and read back from another node', async () => {
     const values = [
       null,
       false,
@@ -140,7 +140,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
     }
   });
   await t.test(
-    'a write with the present version wins; with another it is 409 with the present pair, on every node',
+    'a write with the current version succeeds, and any other version gets 409 with the current value',
     async () => {
       assert.deepEqual((await site.ask(1, '/cas/x')).body, { ver: 0, value: null });
       assert.deepEqual(await statusAndBody(site.put(1, '/cas/x', { ver: 0, value: 'a' })), [
@@ -160,10 +160,10 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
         { ver: 2, value: null },
       ]);
       assert.deepEqual((await site.ask(2, '/cas/x')).body, { ver: 2, value: null });
-      assert.equal((await site.ask(2, '/kv/x')).status, 404, 'the keys of /kv are others');
+      assert.equal((await site.ask(2, '/kv/x')).status, 404, '/kv and /cas have separate keys');
     },
   );
-  await t.test('of many writes with one version at once exactly one wins', async () => {
+  await t.test('exactly one of many concurrent writes with the same version succeeds', async () => {
     const answers = await Promise.all(
       Array.from({ length: 12 }, (_, i) => statusAndBody(site.put((i % 3) + 1, '/cas/race', { ver: 0, value: i }))),
     );
@@ -171,7 +171,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
     assert.equal(won.length, 1);
     for (const [, body] of answers) assert.deepEqual(body, won[0]?.[1]);
   });
-  await t.test('a pair that is none is 400', async () => {
+  await t.test('a body that is not a valid version and value gets 400', async () => {
     for (const body of [
       null,
       [],
@@ -199,7 +199,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
       assert.equal((await site.ask(1, path)).status, 400, path);
     }
   });
-  await t.test('a body that is not JSON is 400', async () => {
+  await t.test('a body that is not JSON gets 400', async () => {
     for (const body of [
       '',
       '{',
@@ -215,7 +215,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
     }
     assert.equal((await site.ask(1, '/kv/bad')).status, 404);
   });
-  await t.test('HEAD is GET without a body; other methods are 405 and other paths 404', async () => {
+  await t.test('HEAD works like GET without a body, other methods get 405, and other paths get 404', async () => {
     const head = await site.ask(1, '/kv/value0', { method: 'HEAD' });
     assert.deepEqual([head.status, head.body], [200, null]);
     assert.match(head.headers.get('content-type') ?? '', /^application\/json/);
@@ -231,9 +231,9 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
     assert.equal((await site.ask(1, '/')).status, 404);
     assert.equal((await site.ask(1, '/kvx/a')).status, 404);
   });
-  await t.test('up to 1 MiB is stored, more is 413 and costs no memory, as text and as stored', async () => {
+  await t.test('a value of up to 1 MiB is stored, and a larger body or encoded value gets 413', async () => {
     const large = 'x'.repeat(1_000_000);
-    // On a busy machine so much may take longer than an operation has; what is there stays.
+    // On a busy machine this put may time out. Repeating it is safe, because the key is write-once.
     await until(async () => (await site.put(1, '/kv/large', large)).status === 200);
     assert.deepEqual((await site.ask(2, '/kv/large')).body, { value: large });
     const tooLarge = await site.put(1, '/kv/larger', 'x'.repeat(10_000_000));
@@ -247,7 +247,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
     assert.equal((await site.ask(1, '/kv/larger')).status, 404);
   });
   await t.test(
-    'a client that asks before it sends a body is told at once that it is too large, or to go on',
+    'a request with Expect: 100-continue gets 413 before an oversized upload, and continues otherwise',
     async () => {
       const send = (bytes: number): Promise<{ status: number; asked: boolean }> =>
         new Promise((resolve, reject) => {
@@ -268,7 +268,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
       assert.deepEqual(await send(20), { status: 200, asked: true });
     },
   );
-  await t.test('connections are kept and used again', async () => {
+  await t.test('keep-alive connections are reused', async () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const ports = new Set<number | undefined>();
     for (let i = 0; i < 5; i++) {
@@ -286,7 +286,7 @@ test('what requests are answered: values, methods, paths, bad input', async (t) 
 });
 
 test(
-  'a node that was killed and started again with the same command recovers, serves and votes, without help',
+  'a killed node that is restarted with the same command recovers, serves requests and votes',
   { skip: unlessSoak },
   async (t) => {
     const { site, nodes } = await three(t);
@@ -309,7 +309,7 @@ test(
 );
 
 test(
-  'an operation that may be done late is 504, and the node says that it has no quorum when the others are gone',
+  'an operation with an unknown outcome gets 504, and a node without its peers reports no quorum',
   { skip: unlessSoak },
   async (t) => {
     const site = await Site.create(t);
@@ -328,11 +328,11 @@ test(
   },
 );
 
-test('SIGTERM: the request under way is answered, the node ends with 0, the others go on', async (t) => {
+test('on SIGTERM a node answers the request in flight and exits with 0, and the other nodes continue', async (t) => {
   const { site, nodes } = await three(t);
   await site.put(1, '/kv/a', 1);
   const [, second] = nodes as [RunningCommand, RunningCommand, RunningCommand];
-  // its body is still on the way when the signal comes
+  // The signal arrives while the body of this request is still being sent.
   const slow = new Promise<number>((resolve, reject) => {
     const put = request(site.url(2, '/kv/slow'), { method: 'PUT' }, (response) => resolve(response.statusCode ?? 0));
     put.on('error', reject).write('[1,');
@@ -345,16 +345,16 @@ test('SIGTERM: the request under way is answered, the node ends with 0, the othe
   assert.deepEqual((await site.put(3, '/kv/b', 2)).body, { value: 2 });
 });
 
-test('a port that is taken ends the program before the node is anybody, with one line and exit code 1', async (t) => {
+test('the application exits with 1 and an explanation if its port is in use', async (t) => {
   const site = await Site.create(t);
   await site.start(1);
   const args = ['--name', 'n2@127.0.0.1', '--port', String(site.port(1)), '--cookie', 'C'];
   const { status, stderr } = await site.machine.start(args, PROGRAM).ended;
   assert.equal(status, 1);
-  assert.match(stderr, /EADDRINUSE\): give another --port/);
+  assert.match(stderr, /EADDRINUSE\): choose another --port/);
 });
 
-test('a second node of the same name ends with 1 and a sentence, the first one stays', async (t) => {
+test('a second node with the same name exits with 1, and the first node keeps running', async (t) => {
   const site = await Site.create(t);
   await site.start(1);
   const args = ['--name', 'n1@127.0.0.1', '--port', String(site.port(2)), '--cookie', 'C', '--cluster-size', '1'];
@@ -364,7 +364,7 @@ test('a second node of the same name ends with 1 and a sentence, the first one s
   assert.equal((await site.ask(1, '/healthz')).status, 200);
 });
 
-test('wrong arguments end with 2 and a sentence before anything starts', async (t) => {
+test('the application exits with 2 and an explanation if its arguments are invalid', async (t) => {
   const machine = await Machine.create(t);
   const { status, stderr, stdout } = await machine.start(['--name', 'n1', '--cookie', 'C'], PROGRAM).ended;
   assert.deepEqual([status, stdout], [2, '']);
@@ -380,7 +380,7 @@ test('--help shows every option', async (t) => {
   }
 });
 
-test("a node that answers is not healthy before a lost member's seat is filled: the next must not be restarted", async (t) => {
+test('a node that answers requests is not healthy until a lost member has been replaced', async (t) => {
   const { site, nodes } = await three(t);
   nodes[2]?.kill('SIGKILL');
   await nodes[2]?.ended;

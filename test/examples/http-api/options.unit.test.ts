@@ -1,3 +1,4 @@
+/** Checks the command line of examples/http-api. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseCommand, UsageError, type ServeOptions } from '../../../examples/http-api/options.ts';
@@ -13,7 +14,7 @@ test('the peers are left to the library unless they are given', () => {
   assert.deepEqual(parse('--name', 'a@h', '--peers', 'a@h, b@h,c@h').peers, ['a@h', 'b@h', 'c@h']);
 });
 
-test('what a node remembers is kept by its name and its cookie, without showing the cookie', () => {
+test('the default data directory depends on the name and the cookie, and does not reveal the cookie', () => {
   const { dataDir } = parse('--name', 'a@h');
   assert.equal(parse('--name', 'a@h').dataDir, dataDir);
   assert.notEqual(parse('--name', 'b@h').dataDir, dataDir);
@@ -27,11 +28,11 @@ test('what a node remembers is kept by its name and its cookie, without showing 
 for (const [what, args] of [
   ['no name', ['--cookie', 'C']],
   ['no cookie', ['--name', 'n1@127.0.0.1']],
-  ['a name without host', ['--name', 'n1', '--cookie', 'C']],
-  ['a peer without host', ['--name', 'n1@h', '--cookie', 'C', '--peers', 'n2']],
-  ['a port that is none', ['--name', 'n1@127.0.0.1', '--cookie', 'C', '--port', '80x']],
-  ['a cluster of none', ['--name', 'n1@127.0.0.1', '--cookie', 'C', '--cluster-size', '0']],
+  ['a name without a host', ['--name', 'n1', '--cookie', 'C']],
+  ['a peer without a host', ['--name', 'n1@h', '--cookie', 'C', '--peers', 'n2']],
+  ['an invalid port', ['--name', 'n1@127.0.0.1', '--cookie', 'C', '--port', '80x']],
+  ['a cluster size of 0', ['--name', 'n1@127.0.0.1', '--cookie', 'C', '--cluster-size', '0']],
   ['an unknown option', ['--name', 'n1@127.0.0.1', '--cookie', 'C', '--colour', 'red']],
 ] as const) {
-  test(`wrong arguments are refused: ${what}`, () => assert.throws(() => parseCommand(args), UsageError));
+  test(`the command line is rejected if it has ${what}`, () => assert.throws(() => parseCommand(args), UsageError));
 }

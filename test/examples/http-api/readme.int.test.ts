@@ -1,4 +1,4 @@
-/** Every command of the example's README does what it says, one after the other, as somebody would type them. */
+/** Runs the commands in the README of examples/http-api in order, and checks their output. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ const PATIENCE_MS = 180_000;
 
 interface Step {
   readonly command: string;
-  /** Lines that it prints; `...` stands for anything. Null: nothing is said of it. */
+  /** The expected output lines, where `...` matches anything. Null if the README shows no output. */
   readonly promised: readonly string[] | null;
 }
 
@@ -46,9 +46,9 @@ function isAsPromised(line: string, promise: string): boolean {
   return new RegExp(`^${parts.join('.*')}$`).test(line);
 }
 
-test('every command of the README of the example does what it says', async (t) => {
+test('every command in the README of the HTTP example prints the documented output', async (t) => {
   if (spawnSync('curl', ['--version']).error !== undefined && process.env['CI'] !== 'true')
-    return t.skip('there is no curl');
+    return t.skip('curl is not installed');
   const machine = await Machine.create(t);
   const ports = new Map<string, number>();
   for (const port of ['8081', '8082', '8083']) ports.set(port, await freePort());
@@ -67,7 +67,7 @@ test('every command of the README of the example does what it says', async (t) =
       const lines = (await runShell(command)).split('\n').filter((line) => line !== '');
       const promised = step.promised ?? lines;
       const fits = promised.every((promise, index) => isAsPromised(lines[index] ?? '', promise));
-      assert.ok(fits, `${command}\npromised ${promised.join('\n')}\nprinted  ${lines.join('\n')}`);
+      assert.ok(fits, `${command}\nexpected ${promised.join('\n')}\nprinted  ${lines.join('\n')}`);
     }
   }
   assert.equal(nodes.length, 4);

@@ -1,9 +1,9 @@
 /**
- * Builds the sources into dist/ when they are not what dist/ was built from.
+ * Builds the sources into dist/ if they have changed since the last build.
  *
- * The stamp in dist/ lists path, size and time of every source, and the hash of the lock file (another compiler may
- * build differently). It is removed before a build begins, so that no half-made dist/ ever counts as fresh. Outputs
- * whose source is gone are removed after it: a test that was deleted must not run on.
+ * A stamp file in dist/ lists the path, size and modification time of every source, and the hash of the lock file,
+ * because another compiler version may build differently. The stamp is removed before a build, so a partial build never
+ * counts as fresh. Outputs of deleted sources are removed afterward, so a deleted test stops running.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -15,10 +15,10 @@ import { SetUpError, readIfThere, say } from './report.mjs';
 const stampFile = (root) => join(root, 'dist', '.build-stamp');
 const OUTPUT = /\.(?:js|js\.map|d\.ts|d\.ts\.map)$/;
 const isSource = (path) => /\.tsx?$/.test(path) && !path.endsWith('.d.ts');
-/** Of the observer page, which are no modules. */
+/** The HTML and CSS files of the dashboard. */
 const isPageFile = (path) => /\/page\/[^/]*\.(?:css|html)$/.test(path);
 
-/** Every file below a folder, as paths relative to the root. */
+/** Returns all files below a directory, as paths relative to the root. */
 function filesBelow(root, folder) {
   const found = [];
   for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
@@ -29,19 +29,19 @@ function filesBelow(root, folder) {
   return found;
 }
 
-/** The project folders: those that the solution file refers to. */
+/** Returns the project directories that the root tsconfig.json references. */
 function projectFolders(root) {
   const solution = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
   return solution.references.map((reference) => reference.path.replace(/^\.\//, ''));
 }
 
-/** Each once: a project may lie within another one. */
+/** Removes duplicates, because one project may be inside another. */
 function sourceFiles(root, isWanted = isSource) {
   const all = projectFolders(root).flatMap((folder) => filesBelow(root, folder));
   return [...new Set(all)].filter(isWanted);
 }
 
-/** A line for everything that the build depends on. */
+/** Returns one line for each input of the build. */
 function fingerprint(root, sources) {
   const settings = projectFolders(root).map((folder) => `${folder}/tsconfig.json`);
   const pageFiles = sourceFiles(root, isPageFile);
@@ -60,10 +60,10 @@ function fingerprint(root, sources) {
 }
 
 /**
- * The compiler compares times only, so it does not see a file that was replaced by an older one (from an archive, a
- * backup, another checkout). True when everything that changed since the last build is younger than that build.
+ * Whether every changed file is newer than the last build. The compiler compares only modification times, so an
+ * incremental build would miss a file that was replaced by an older one, for example from an archive.
  */
-function timesTell(root, now) {
+function changesAreNewer(root, now) {
   const before = readIfThere(stampFile(root));
   if (before === undefined) return false;
   const builtMs = statSync(stampFile(root)).mtimeMs;
@@ -99,8 +99,8 @@ function removeOrphans(root) {
 }
 
 /**
- * What package.json names lies in dist/package/, where packing puts bundles. Until then each file there passes on what
- * is built from the present sources, for programs that have this folder itself as the package.
+ * package.json points to dist/package/, where `prepack` writes the bundles. This writes re-exports of the current build
+ * there, for applications that use the repository itself as the package.
  */
 function writePackageEntries(root) {
   const target = join(root, 'dist', 'package');
@@ -115,14 +115,14 @@ function writePackageEntries(root) {
 
 export function build(root) {
   say('building ...');
-  // Taken before the build: a source that changes meanwhile makes the next start build again.
+  // The stamp is computed first, so a source that changes during the build causes another build.
   const sources = sourceFiles(root);
   const stamp = fingerprint(root, sources);
-  const incremental = timesTell(root, stamp);
+  const incremental = changesAreNewer(root, stamp);
   rmSync(stampFile(root), { force: true });
   writePackageEntries(root);
   compile(root, incremental ? [] : ['--force']);
-  // The compiler trusts its own notes; it does not see that somebody removed an output.
+  // The compiler trusts its build info and does not notice a deleted output.
   if (missingOutputs(root, sources).length > 0) compile(root, ['--force']);
   removeOrphans(root);
   buildPage(root);

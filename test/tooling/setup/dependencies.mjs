@@ -1,8 +1,8 @@
 /**
- * Installs what package-lock.json names, when node_modules is missing or does not match it.
+ * Installs the dependencies if node_modules is missing or does not match package-lock.json.
  *
- * The stamp in node_modules holds the hash of the lock file it was last found to match. Without a right stamp the lock
- * file is compared with the one npm itself keeps in node_modules, so that an `npm ci` by hand is not repeated.
+ * A stamp file in node_modules holds the hash of the lock file that last matched. If the stamp differs, the lock file
+ * is compared with npm's own record in node_modules, so that a manual `npm ci` is not repeated.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -18,7 +18,7 @@ export function lockHash(root) {
     .digest('hex');
 }
 
-/** True when every package of the lock file is installed in that version, and no other. */
+/** Whether exactly the packages and versions of the lock file are installed. */
 function installedMatches(root) {
   const hidden = readIfThere(join(root, 'node_modules', '.package-lock.json'));
   if (hidden === undefined) return false;
@@ -26,7 +26,7 @@ function installedMatches(root) {
   const installed = JSON.parse(hidden).packages;
   const same = (name) =>
     installed[name]?.version === wanted[name]?.version && installed[name]?.integrity === wanted[name]?.integrity;
-  // Optional packages are those of other platforms: rightly absent, but not of another version.
+  // An optional package may be missing, because it can be for another platform.
   const complete = Object.keys(wanted).every(
     (name) => name === '' || same(name) || (wanted[name].optional && !installed[name]),
   );
@@ -41,7 +41,7 @@ export function dependenciesAreFresh(root) {
   return true;
 }
 
-/** npm as it was started, or else as it is found in the PATH. */
+/** Returns the npm that started this script, or else the one on the PATH. */
 function npmCommand() {
   const script = process.env['npm_execpath'];
   if (script !== undefined && basename(script).startsWith('npm')) return [process.execPath, [script]];
@@ -59,12 +59,12 @@ export function installDependencies(root) {
       : 'installing dependencies (npm ci) ...',
   );
   const [command, prefix] = npmCommand();
-  // The tools of the build are needed whatever NODE_ENV says; stdout stays free for the program.
+  // The build needs the development dependencies regardless of NODE_ENV. npm writes to stderr to keep stdout clean.
   const args = [...prefix, 'ci', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
   const { status, error } = spawnSync(command, args, { cwd: root, stdio: ['ignore', 2, 2] });
   if (error !== undefined || status !== 0) {
     const found = error === undefined ? `it ended with ${status}` : error.message;
-    throw new SetUpError(`npm ci did not work (${found}): see its messages above; is the package registry in reach?`);
+    throw new SetUpError(`npm ci failed (${found}). See its messages above, and check that the registry is reachable.`);
   }
   writeFileSync(stampFile(root), lockHash(root));
 }

@@ -1,5 +1,5 @@
 /**
- * A lock between processes, as a file that holds the pid of its owner. The lock of a dead process is taken over.
+ * A lock between OS processes. It is a file that contains the owner's pid, and it is taken over if the owner has died.
  */
 import { linkSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -12,7 +12,7 @@ function tryLock(file) {
   const own = `${file}.${process.pid}`;
   writeFileSync(own, String(process.pid));
   try {
-    // A link appears with its content: nobody ever reads a lock without an owner.
+    // A hard link appears atomically with its content, so a lock file is never empty.
     linkSync(own, file);
     return true;
   } catch (error) {
@@ -32,31 +32,31 @@ function isAlive(pid) {
   }
 }
 
-/** Removes the lock of a dead owner. If another start has just done so and holds the lock, its lock is put back. */
+/** Removes the lock of a dead owner. If another run has just taken the lock over, its lock is restored. */
 function breakLock(file, deadOwner) {
-  const aside = `${file}.broken-by-${process.pid}`;
+  const moved = `${file}.broken-by-${process.pid}`;
   try {
-    renameSync(file, aside);
-    if (readIfThere(aside) !== deadOwner) linkSync(aside, file);
+    renameSync(file, moved);
+    if (readIfThere(moved) !== deadOwner) linkSync(moved, file);
   } catch (error) {
     if (error.code !== 'ENOENT' && error.code !== 'EEXIST') throw error;
   } finally {
-    rmSync(aside, { force: true });
+    rmSync(moved, { force: true });
   }
 }
 
-/** Runs `work` while no other process runs its own under the same file. */
+/** Runs `work` while holding the lock. */
 export async function withLock(file, work) {
   mkdirSync(dirname(file), { recursive: true });
-  for (let told = false; !tryLock(file);) {
+  for (let announced = false; !tryLock(file);) {
     const owner = readIfThere(file);
     if (owner === undefined) continue;
     if (!isAlive(Number(owner))) {
       breakLock(file, owner);
       continue;
     }
-    if (!told) say(`another start (process ${owner}) is setting things up, waiting for it ...`);
-    told = true;
+    if (!announced) say(`waiting for another setup run (pid ${owner}) ...`);
+    announced = true;
     await sleep(RETRY_MS);
   }
   try {

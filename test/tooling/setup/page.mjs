@@ -1,6 +1,6 @@
 /**
- * Builds the observer page: its sources become one script and one style sheet, packed, in the output of the module that
- * stands for them (kv/node/dashboard/page-files.ts). The program needs no bundler then, and neither do its users.
+ * Builds the dashboard into one script and one style sheet. It embeds them, compressed, in the compiled output of
+ * kv/node/dashboard/page-files.ts, so the library needs no bundler at run time.
  */
 import { createRequire } from 'node:module';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { SetUpError } from './report.mjs';
 
-/** What is in the page that is not ours: its licenses go with it. */
+/** The bundled third-party libraries, whose licenses must be included. */
 const LIBRARIES = ['preact', 'uplot'];
 const OUTPUT = 'dist/kv/node/dashboard/page-files.js';
 
-/** After the compiler, whose output it replaces; a project without the page has none. */
+/** Must run after the compiler, because it replaces one of its outputs. It skips a project without a dashboard. */
 export function buildPage(root) {
   if (!existsSync(join(root, OUTPUT))) return;
   const folder = join(root, 'kv/node/dashboard/page');
@@ -36,7 +36,7 @@ export function buildPage(root) {
       write: false,
     });
   } catch {
-    throw new SetUpError('the observer page does not build: see the messages of esbuild above');
+    throw new SetUpError('the dashboard failed to build: see the messages of esbuild above');
   }
   const files = [['index.html', readFileSync(join(folder, 'index.html'))]];
   files.push(['licenses.text', LIBRARIES.map((name) => licenseOf(root, name)).join('\n\n')]);

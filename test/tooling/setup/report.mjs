@@ -1,12 +1,12 @@
-/** What the parts of the set-up share: how they speak, and how they fail. */
+/** Output, errors and file reading for the setup scripts. */
 import { readFileSync } from 'node:fs';
 
-/** A failure that one line explains; no stack is shown for it. */
+/** An error that is printed as one line, without a stack trace. */
 export class SetUpError extends Error {
   isSetUpError = true;
 }
 
-/** On stderr: stdout belongs to the program that is started afterwards. */
+/** Writes to stderr, because stdout belongs to the script that runs afterward. */
 export function say(line) {
   process.stderr.write(`quorate: ${line}\n`);
 }
