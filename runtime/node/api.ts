@@ -29,19 +29,37 @@ import { scheduler, self, withScheduler } from './default.ts';
 import { offloadFrom, type OffloadOptions } from './offloading.ts';
 
 /**
- * Starts a process and gives its pid. By function it runs on this thread; by module, export and arguments on any thread
- * or node.
+ * Starts `fn` as a process on this thread and returns its pid, like Erlang's `spawn/1`. The function starts after the
+ * caller's synchronous code has finished, and the process exits when the function returns or throws.
  *
  * ```ts
  * const pid = spawn(async (self) => console.log(await self.receive()));
- * const far = await spawn(import.meta.url, 'worker', [1], { node: 'n2@127.0.0.1' });
  * ```
  *
- * By module it resolves once the process runs. Rejects with `noconnection` when the node cannot be reached or is lost
- * meanwhile, `notsup` when its application did not register the module, `module_not_found`, `undef` (no such export),
- * `not_sendable`, `badarg`.
+ * @throws `no_node` if no node is running in this thread; `badarg` for an invalid option or a name that is taken
  */
 export function spawn(fn: ProcessFunction, options?: SpawnOptions): Pid;
+/**
+ * Starts an exported function as a process on any thread or node, like Erlang's `spawn/4`, and resolves to its pid. The
+ * function receives `self` and then copies of `args`.
+ *
+ * `module` is a URL, an absolute path, a package name or a name registered on the target thread. Another node accepts
+ * only the names in its `modules` option.
+ *
+ * ```ts
+ * const pid = await spawn(import.meta.url, 'worker', [1], { thread: 'leastLoaded' });
+ * const remote = await spawn('jobs', 'render', [1], { node: 'n2@127.0.0.1' });
+ * ```
+ *
+ * The promise rejects with one of these codes:
+ *
+ * - `noconnection`: the node or thread is unreachable, or was lost before it replied.
+ * - `notsup`: the other node has not registered the function, or `isolated` was used with `threads: 0`.
+ * - `module_not_found`, `module_failed`: the module is missing, or threw while it was loading.
+ * - `undef`: the module does not export that function.
+ * - `not_sendable`: an argument cannot be copied.
+ * - `badarg`: an argument or option is invalid.
+ */
 export function spawn(
   module: string,
   exported: string,
@@ -64,27 +82,28 @@ export function spawn(
 }
 
 /**
- * Starts a process on this thread that is linked to the calling one from its first instruction on.
+ * Starts `fn` as a process on this thread and links it to the caller atomically, like Erlang's `spawn_link/1`.
  *
  * ```ts
  * spawnLink(async (self) => self.exit('broken')); // ends the caller too, unless it traps exits
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function spawnLink(fn: ProcessFunction, options?: SpawnOptions): Pid {
   return self().spawnLink(fn, options);
 }
 
 /**
- * Starts a process on this thread and monitors it, in one step: its DOWN comes also when it ends at once.
+ * Starts `fn` as a process on this thread and monitors it atomically, like Erlang's `spawn_monitor/1`. Returns the pid
+ * and the monitor's reference. The `Down` message has the real exit reason even if the process exits immediately.
  *
  * ```ts
  * const [pid, ref] = spawnMonitor(async () => 'done');
  * const { reason } = await receive(isDown(ref)); // normal
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function spawnMonitor(
   fn: ProcessFunction,
@@ -94,8 +113,8 @@ export function spawnMonitor(
 }
 
 /**
- * Runs `fn` in a process of its own and resolves to its result: how code outside of any process does what only
- * processes can.
+ * Runs `fn` in a new process and resolves to its result. Use it to receive, link or monitor from code that is not a
+ * process, such as an HTTP handler. `fn` sees the caller's AsyncLocalStorage values.
  *
  * ```ts
  * const answer = await run(async (self) => {
@@ -104,22 +123,29 @@ export function spawnMonitor(
  * });
  * ```
  *
- * Rejects with what `fn` throws, or with `exited` when others end the process first.
+ * @throws (rejects) the error that `fn` throws; `exited`, with `details.reason`, if the process exits before `fn`
+ * returns; `no_node` if no node is running in this thread
  */
 export function run<T>(fn: (self: Self) => T | Promise<T>, options?: SpawnOptions): Promise<T> {
   return withScheduler((at) => runProcess(at, fn, options));
 }
 
 /**
- * Calls an exported function on a thread for CPU-bound work, where it holds up no process, and resolves to its result.
- * Arguments and result are terms and are copied. In a process the work ends with the process.
+ * Calls an exported function on a separate thread pool and resolves to its result. Use it for CPU-bound work that would
+ * otherwise block processes. The pool corresponds to the BEAM's dirty schedulers.
+ *
+ * The function is not a process and receives only `args`. Arguments and results are copied like messages. If the
+ * calling process exits, the call is aborted.
  *
  * ```ts
  * const count = await offload(import.meta.url, 'countPrimes', [1_000_000]);
  * ```
  *
- * @throws (rejects) what the function threw; `aborted` (the signal fired, or the process ended), `thread_ended` (the
- * work ran out of memory or ended its thread), `module_not_found`, `module_failed`, `undef`, `not_sendable`, `badarg`
+ * The promise rejects with the error that the function throws, or with one of these codes:
+ *
+ * - `aborted`: `options.signal` was aborted, or the calling process exited.
+ * - `thread_ended`: the function ran out of memory or ended its thread.
+ * - `module_not_found`, `module_failed`, `undef`, `not_sendable` or `badarg`, as for `spawn`.
  */
 export function offload(
   module: string,
@@ -131,15 +157,18 @@ export function offload(
 }
 
 /**
- * Sends a message, a copy of it, to a pid, a registered name, a name of another node or an alias. It returns at once
- * and never says whether anybody was there: a receiver that has ended, or whose node is lost, gets nothing. Monitor it
- * to know.
+ * Sends a copy of `message` to a pid, a registered name or an alias, like Erlang's `!` operator. It returns immediately
+ * and also works outside a process.
+ *
+ * Delivery is at most once, and in order for each sender and receiver. The message is dropped silently if the receiver
+ * has exited or its node is unreachable. Monitor the receiver to detect that. `Self.send` describes backpressure.
  *
  * ```ts
  * send('printer', tuple('print', 'hello'));
  * ```
  *
- * @throws `not_sendable`, naming the place in the message; `badarg` for a local name that nobody has
+ * @throws `not_sendable`, with the path of the value that cannot be copied; `badarg` if `to` is a local name that is
+ * not registered
  */
 export function send(to: Destination, message: unknown): void {
   const caller = currentSelf();
@@ -148,41 +177,59 @@ export function send(to: Destination, message: unknown): void {
 }
 
 /**
- * The next message of the calling process, oldest first; with a matcher the oldest one that it accepts, while the
- * others stay.
+ * Removes and returns the oldest message of the calling process, like Erlang's `receive`. With a predicate, it returns
+ * the oldest matching message and leaves the others in the mailbox.
  *
  * ```ts
  * const down = await receive(isDown(ref), { timeoutMs: 5000 });
  * const any = await receive({ timeoutMs: 0, otherwise: null });
  * ```
  *
- * Rejects with `timeout` after `timeoutMs`, or resolves to `otherwise` where that is given; waits for ever without.
- * That the sender's node was lost is no message: monitor the sender.
+ * Without `timeoutMs`, it waits indefinitely, even if the expected sender or its node fails. Monitor the sender to
+ * detect that. On timeout, it resolves to `otherwise` if that option is present, and rejects with `timeout` if not.
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process; `receive_pending` if the process is already waiting in another `receive`
  */
 export function receive(): Promise<unknown>;
+/** Receives the oldest message that `match` accepts, or rejects with `timeout`. */
 export function receive<T>(match: Matcher<T>, options?: ReceiveOptions): Promise<T>;
+/** Receives the oldest message that `match` accepts, or resolves to `otherwise` on timeout. */
 export function receive<T, D>(match: Matcher<T>, options: ReceiveOrOptions<D>): Promise<T | D>;
+/** Receives the oldest message that `match` accepts, for a predicate that is not a type guard. */
 export function receive(match: Predicate, options?: ReceiveOptions | ReceiveOrOptions<unknown>): Promise<unknown>;
+/** Receives the oldest message, or rejects with `timeout`. */
 export function receive(options: ReceiveOptions): Promise<unknown>;
+/** Receives the oldest message, or resolves to `otherwise` on timeout. */
 export function receive<D>(options: ReceiveOrOptions<D>): Promise<unknown>;
 export function receive(...args: unknown[]): Promise<unknown> {
   return (self().receive as (...given: unknown[]) => Promise<unknown>).apply(self(), args);
 }
 
 /**
- * With one argument ends the calling process: it throws, so that `finally` blocks run. With two sends an exit signal to
- * another process, which ends by it unless it traps exits; `Exit.kill` ends it in any case.
+ * Exits the calling process with `reason`, like Erlang's `exit/1`. It throws a `ProcessExit`, so `finally` blocks run.
+ * The strings `'normal'`, `'shutdown'` and `'kill'` are converted to atoms.
+ *
+ * ```ts
+ * exit(Exit.shutdown);
+ * ```
+ *
+ * @throws `no_process` outside a process
+ */
+export function exit(reason: unknown): never;
+/**
+ * Sends an exit signal to `pid`, like Erlang's `exit/2`. It also works outside a process. The strings `'normal'`,
+ * `'shutdown'` and `'kill'` are converted to atoms.
+ *
+ * - `kill` always ends the process, with the reason `killed`.
+ * - If the process traps exits, any other reason arrives as an `ExitMessage`.
+ * - Otherwise the process exits with that reason, except that it ignores `normal` from another process.
+ *
+ * The signal is not acknowledged. Monitor the process first to learn when it has exited.
  *
  * ```ts
  * exit(worker, Exit.shutdown);
  * ```
- *
- * Nothing says whether the signal arrived: monitor the process first.
- * @throws with one argument `no_process` outside of a process
  */
-export function exit(reason: unknown): never;
 export function exit(pid: Pid | Self, reason: unknown): void;
 export function exit(...args: [unknown] | [Pid | Self, unknown]): void {
   if (args.length === 1) self().exit(args[0]);
@@ -193,81 +240,86 @@ export function exit(...args: [unknown] | [Pid | Self, unknown]): void {
 }
 
 /**
- * Links the calling process with another one, both ways: when one ends, the other gets an exit signal, and ends too
- * unless it traps exits or the reason is `normal`.
+ * Links the calling process and `pid` in both directions, like Erlang's `link/1`. When one exits, the other receives an
+ * exit signal. That signal ends it too, unless it traps exits or the reason is `normal`.
  *
  * ```ts
  * link(worker);
  * ```
  *
- * When there is no such process any more the signal comes at once with `noproc`; with `noconnection` when its node
- * cannot be reached or is lost.
- * @throws `no_process` outside of a process
+ * If `pid` does not exist, the signal has the reason `noproc`. If its node is unreachable or the connection is lost
+ * later, the reason is `noconnection`.
+ *
+ * @throws `noproc`, instead of the signal, if `pid` is a dead process of this node and the caller does not trap exits;
+ * `no_process` outside a process
  */
 export function link(pid: Pid | Self): void {
   self().link(pid);
 }
 
 /**
- * Takes a link back. From then on no exit signal comes by it, also when the other process has ended already.
+ * Removes the link to `pid` if there is one, like Erlang's `unlink/1`. The link has no further effect, even if `pid`
+ * has already exited. An `ExitMessage` that is already in the mailbox stays there.
  *
  * ```ts
  * unlink(worker);
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function unlink(pid: Pid | Self): void {
   self().unlink(pid);
 }
 
 /**
- * Asks for a message when a process ends: exactly one DOWN with the reason.
+ * Monitors a process and returns the monitor's reference, like Erlang's `monitor/3`. The caller receives exactly one
+ * `Down` message when the target exits.
  *
  * ```ts
  * const ref = monitor(worker);
  * const { reason } = await receive(isDown(ref));
  * ```
  *
- * The reason is `noproc` at once when there is no such process or name, and `noconnection` when its node cannot be
- * reached or is lost; it may live on there.
+ * The reason is `noproc` if the process or name does not exist. It is `noconnection` if the target's node is
+ * unreachable or the connection is lost, in which case the target may still be running.
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function monitor(target: MonitorTarget, options?: MonitorOptions): Ref {
   return self().monitor(target, options);
 }
 
 /**
- * Takes a monitor back. A DOWN that came before stays in the mailbox, unless `flush`.
+ * Removes a monitor, like Erlang's `demonitor/2`. A `Down` message that has already arrived stays in the mailbox unless
+ * `flush` is set. Returns true, or with `info`, whether the monitor was still active.
  *
  * ```ts
  * demonitor(ref, { flush: true });
  * ```
  *
- * True, or with `info` whether the monitor was still there.
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process; `badarg` for a reference of another node
  */
 export function demonitor(ref: Ref, options?: DemonitorOptions): boolean {
   return self().demonitor(ref, options);
 }
 
 /**
- * Asks for one message `{nodedown, Node}` when the connection to a node ends, or at once when none can be made. Calls
- * are counted; false takes one back.
+ * Monitors the connection to a node and connects if necessary, like Erlang's `monitor_node/2`. The caller receives
+ * `{nodedown, Node}` when the connection closes or cannot be made. `isNodeDown` matches that message. Each call adds
+ * one monitor, and `flag: false` removes one.
  *
  * ```ts
  * monitorNode('n2@127.0.0.1', true);
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function monitorNode(node: Atom | string, flag = true): void {
   self().monitorNode(node, flag);
 }
 
 /**
- * The names of the nodes that this one is connected to, hidden ones too.
+ * Returns the names of all connected nodes, including hidden nodes, like Erlang's `nodes(connected)`.
  *
  * ```ts
  * console.log(nodes()); // [ 'n2@127.0.0.1' ]
@@ -280,21 +332,22 @@ export function nodes(): readonly string[] {
 }
 
 /**
- * Whether exit signals come to the calling process as messages instead of ending it. Gives the former setting.
+ * Sets whether exit signals arrive as `ExitMessage`s instead of ending the calling process, and returns the previous
+ * setting. `exit(pid, 'kill')` cannot be trapped. It corresponds to Erlang's `process_flag(trap_exit, Flag)`.
  *
  * ```ts
  * trapExit(true);
  * const { pid, reason } = await receive(isExit());
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function trapExit(flag: boolean): boolean {
   return self().trapExit(flag);
 }
 
 /**
- * A reference that no other one equals, in the whole cluster.
+ * Returns a reference that is unique in the cluster, like Erlang's `make_ref/0`. Use it to match a reply to a request.
  *
  * ```ts
  * const request = makeRef();
@@ -305,61 +358,64 @@ export function makeRef(): Ref {
 }
 
 /**
- * A second address of the calling process, which can be taken back: what comes late to it is dropped. With `reply` it
- * ends with the first message.
+ * Creates an alias, like Erlang's `alias/1`. An alias is a reference that addresses the calling process until it is
+ * deactivated, so late replies are dropped. By default only `unalias` deactivates it. With the mode `reply`, the first
+ * message does too.
  *
  * ```ts
  * const to = alias('reply');
  * send(server, tuple('ask', to));
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function alias(mode?: 'explicitUnalias' | 'reply'): Ref {
   return self().alias(mode);
 }
 
 /**
- * Takes an alias back. False when it was none of the calling process.
+ * Deactivates an alias, like Erlang's `unalias/1`. Returns false if it is not an active alias of the calling process.
  *
  * ```ts
  * unalias(to);
  * ```
  *
- * @throws `no_process` outside of a process
+ * @throws `no_process` outside a process
  */
 export function unalias(ref: Ref): boolean {
   return self().unalias(ref);
 }
 
 /**
- * Gives a process of this node (default: the calling one) a name on it. The name is free again when the process ends.
+ * Registers `pid`, by default the calling process, under a name on this node, like Erlang's `register/2`. The name is
+ * released when the process exits.
  *
  * ```ts
  * register('printer', pid);
  * ```
  *
- * @throws `badarg` when the name is taken, the process has a name or does not live
+ * @throws `badarg` if the name is taken, or the process is dead, is on another node or already has a name;
+ * `system_limit` if a node with worker threads already has 6,000 names
  */
 export function register(name: string | Atom, pid?: Pid | Self): void {
   scheduler().register(name, pid ?? self().pid);
 }
 
 /**
- * Takes a name back.
+ * Removes a registered name, like Erlang's `unregister/1`.
  *
  * ```ts
  * unregister('printer');
  * ```
  *
- * @throws `badarg` when nobody has it
+ * @throws `badarg` if the name is not registered
  */
 export function unregister(name: string | Atom): void {
   scheduler().unregister(name);
 }
 
 /**
- * Who has that name on this node, undefined when nobody has.
+ * Returns the process that is registered under `name` on this node, or undefined, like Erlang's `whereis/1`.
  *
  * ```ts
  * const printer = whereis('printer');
@@ -370,20 +426,26 @@ export function whereis(name: string | Atom): Pid | undefined {
 }
 
 /**
- * Sends a message after `delayMs`, unless it is cancelled or this thread ends before, as that of an isolated process
- * does with it.
+ * Sends a copy of `message` after `delayMs` milliseconds and returns the timer's reference, like Erlang's
+ * `erlang:send_after/3`. A name is looked up when the timer fires, and the message is dropped if it is not registered.
+ *
+ * The timer is canceled if this thread ends, or if `to` is the pid of a process on this thread and that process exits.
  *
  * ```ts
  * const timer = sendAfter(1000, self().pid, 'tick');
  * ```
+ *
+ * @throws `not_sendable` if the message cannot be copied; `badarg` for a negative delay or an invalid destination
  */
 export function sendAfter(delayMs: number, to: Destination, message: unknown): Ref {
   return scheduler().sendAfter(currentSelf()?.pid ?? nobodyOf(scheduler()), delayMs, to, message);
 }
 
 /**
- * Cancels what `sendAfter` began. The milliseconds that were left, or false when the message was sent already. A timer
- * that another thread has set is cancelled a moment later, and the answer is false: its message may still come.
+ * Cancels a timer of `sendAfter`, like Erlang's `erlang:cancel_timer/1`. Returns the remaining milliseconds, or false
+ * if the timer has already fired or is unknown.
+ *
+ * A timer of another thread is canceled asynchronously. The result is then false, and the message may still arrive.
  *
  * ```ts
  * cancelTimer(timer);
@@ -394,21 +456,24 @@ export function cancelTimer(timer: Ref): number | false {
 }
 
 /**
- * Whether a process of this node is alive, as this thread sees it now.
+ * Returns whether a process of this node is alive, like Erlang's `is_process_alive/1`. It does not wait for signals
+ * that are in flight to another thread.
  *
  * ```ts
  * if (!isAlive(worker)) start();
  * ```
  *
- * @throws `badarg` for a process of another node: monitor it instead
+ * @throws `badarg` for a process of another node. Monitor that process instead.
  */
 export function isAlive(pid: Pid | Self): boolean {
   return scheduler().isAlive(pid);
 }
 
 /**
- * What a process of this node does: links, monitors, mailbox, state. Undefined when it is not alive. It is asked after
- * everything that was sent to it from here. That takes as long as these lists are; `self.messageQueueLen` does not.
+ * Resolves to a snapshot of a process of this node, like Erlang's `process_info/1`, or to undefined if the process is
+ * not alive. The snapshot reflects all signals that this thread sent to the process earlier.
+ *
+ * The cost grows with the mailbox and the links. A process can read its own `messageQueueLen` in constant time.
  *
  * ```ts
  * const waiting = (await processInfo(pid))?.messageQueueLen;

@@ -1,14 +1,14 @@
 /**
- * What stands in for the files of this library where a bundler took them into a program's own: its threads would find
- * nothing to load. The package has another such module for bundlers (test/tooling/bundle.ts), by the condition `module`
- * of its package.json, which they use and Node does not.
+ * Provides the library's modules when a bundler has inlined them, in which case worker threads have no files to load.
+ * Bundlers resolve the `module` condition in package.json, which Node.js ignores. It selects a build in which
+ * test/tooling/bundle.ts has replaced this file.
  */
 export interface Bundled {
-  /** The modules that are named by URL: what `import` gives, by the path within the package. */
+  /** Loaders for the modules that are referenced by URL, keyed by their path in the package. */
   readonly modules: Readonly<Record<string, () => Promise<Readonly<Record<string, unknown>>>>>;
-  /** The library as one script for worker threads; it runs bundled-entry.ts. */
+  /** Loads the library as a single script for worker threads. The script runs bundled-entry.ts. */
   loadThreadCode(): Promise<{ readonly default: string }>;
 }
 
-/** Null where Node loads the library from its files. */
+/** Null when Node.js loads the library from its files. */
 export const bundled = null as Bundled | null;

@@ -1,4 +1,4 @@
-/** The scheduler that the free functions use outside of any process: that of the node which this thread belongs to. */
+/** Tracks the default scheduler of this thread, which the free functions use when they are called outside a process. */
 import { describeCopies } from '../copies.ts';
 import { realEnv, refuseNextTurn, type Env } from '../env.ts';
 import { runtimeError, type QuorateError } from '../errors.ts';
@@ -8,7 +8,7 @@ import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 
 let defaultScheduler: Scheduler | null = null;
-/** Code of their processes may go on, and is not to begin anything there. */
+/** Code of an exited process can keep running, and must not start new work on a stopped scheduler. */
 const stopped: WeakSet<Scheduler> = new WeakSet();
 const besides: Set<Scheduler> = new Set();
 let hasOneStopped = false;
@@ -17,13 +17,13 @@ export function setDefaultScheduler(scheduler: Scheduler): void {
   defaultScheduler = scheduler;
 }
 
-/** The first node of a thread gets it; those that start beside it never do. */
+/** The first node that starts on a thread becomes the default. Nodes that start while it runs never do. */
 export function offerDefaultScheduler(scheduler: Scheduler): void {
   if (defaultScheduler === null) defaultScheduler = scheduler;
   else besides.add(scheduler);
 }
 
-/** Its node has stopped. */
+/** Called when the scheduler's node has stopped. */
 export function releaseDefaultScheduler(scheduler: Scheduler): void {
   stopped.add(scheduler);
   besides.delete(scheduler);
@@ -40,20 +40,20 @@ export function findScheduler(): Scheduler | null {
   return self === undefined ? defaultScheduler : innerOf(self).scheduler;
 }
 
-/** The same, unless that has stopped: a process may lend its context for longer than it lives. */
+/** Like `findScheduler`, but returns null for a stopped node. The async context of a process can outlive its node. */
 export function runningScheduler(): Scheduler | null {
   const found = findScheduler();
   return found === null || stopped.has(found) ? null : found;
 }
 
-/** The scheduler of the calling process, or of the thread's node. @throws `no_node` */
+/** Returns the scheduler of the calling process, or else the thread's default scheduler. @throws `no_node` */
 export function scheduler(): Scheduler {
   const found = runningScheduler();
   if (found === null) throw noNode();
   return found;
 }
 
-/** The same for who is waited for. `no_node` comes a turn later, or a loop that asks again would keep the thread. */
+/** Like `scheduler`, for async functions. It rejects in the next turn so that a retry loop cannot block the thread. */
 export function withScheduler<T>(work: (at: Scheduler) => Promise<T>): Promise<T> {
   const found = runningScheduler();
   return found === null ? refuseNextTurn(presentEnv(), noNode()) : work(found);
@@ -64,21 +64,19 @@ export function noNode(): QuorateError {
   return runtimeError(hasOneStopped ? 'node_was_stopped' : 'no_node', { copies: describeCopies() });
 }
 
-/**
- * Time, timers and randomness of the calling process's node, or of the thread's node; the real ones where no node runs.
- */
+/** Returns the `Env` of the current node, or the real environment if there is no node. */
 export function presentEnv(): Env {
   return findScheduler()?.env ?? realEnv;
 }
 
 /**
- * The calling process.
+ * Returns the `Self` of the calling process. Its `pid` corresponds to Erlang's `self/0`.
  *
  * ```ts
  * self().send(worker, 'start');
  * ```
  *
- * @throws `no_process` outside of one, and in one started with `implicitSelf: false`
+ * @throws `no_process` outside a process, and in a process that was started with `implicitSelf: false`
  */
 export function self(): Self {
   const found = currentSelf();

@@ -7,10 +7,10 @@ import { devNull } from 'node:os';
 import { hasCode, messageOf, runtimeError } from '../errors.ts';
 import { isOutOfHandles } from '../transport/transport.ts';
 
-/** A module and those that it imports are read side by side. */
+/** A module and its imports are read concurrently, so a load needs several descriptors. */
 const NEEDED = 4;
 
-/** Before a module is loaded late. Throws `system_limit`. */
+/** Call this before a dynamic import. @throws `system_limit` if too few file descriptors are free */
 export function assertFreeHandles(what: string): void {
   const handles: number[] = [];
   try {
@@ -24,7 +24,10 @@ export function assertFreeHandles(what: string): void {
   }
 }
 
-/** Of a start: a part that found no handle is not at fault. Only their texts come from other threads. */
+/**
+ * Converts a startup error that was caused by a lack of file descriptors to `system_limit`. It inspects the message,
+ * because the original error does not cross threads.
+ */
 export function asSystemLimit(error: unknown): unknown {
   const isOfPart = ['thread_ended', 'module_failed', 'listen_failed', 'epmd_unreachable'].some((code) =>
     hasCode(error, code),

@@ -1,7 +1,7 @@
 /**
- * How a thread loads the module of a spawn or an offloaded call: file URLs and absolute paths as they are, and package
- * names as the application would find them, not as this package would. Loaders of the program (`node --import LOADER
- * app.ts`) are at work in every thread, since worker threads inherit them; tsx needs a word (tsx.ts).
+ * Loads the module of a spawn or an offloaded call. Package names are resolved from the application, not from this
+ * library. Worker threads inherit the application's loaders (`node --import LOADER app.ts`), but tsx needs extra setup
+ * (see tsx.ts).
  */
 import { isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
@@ -13,11 +13,11 @@ import { importModule } from './own-copy.ts';
 import { resolvePackage } from './resolve-package.ts';
 import { registerTsx } from './tsx.ts';
 
-/** Node 24 tries again to read a module for which there was no file handle; Node 20 never does. */
+/** Node.js 24 retries an import that failed for lack of file descriptors. Node.js 20 caches the failure. */
 const REMEMBERS_FAILURES = Number.parseInt(process.versions.node, 10) < 24;
 const tried = new Set<string>();
 
-/** Does not begin what would fail for good. */
+/** Imports a URL. It first checks for free file descriptors if a failure would be permanent. */
 export async function loadUrl(url: string): ReturnType<ModuleLoader> {
   if (REMEMBERS_FAILURES && url.startsWith('file:') && !tried.has(url)) {
     assertFreeHandles('Cannot read the module');
@@ -26,13 +26,13 @@ export async function loadUrl(url: string): ReturnType<ModuleLoader> {
   return importModule(url);
 }
 
-/** The program's main module, else its working folder: where package names are looked up from. */
+/** The default base for resolving package names: the application's main module, or else the working directory. */
 export function defaultResolveFrom(): string {
   const [, main] = process.argv;
   return pathToFileURL(main ?? `${process.cwd()}/`).href;
 }
 
-/** @param resolveFrom file URL of a module of the application, or of its folder with a slash at the end */
+/** @param resolveFrom the file URL of an application module, or of a directory with a trailing slash */
 export function createModuleLoader(resolveFrom: string): ModuleLoader {
   let importFromApplication: ModuleLoader | null = null;
   return async (specifier) => {
@@ -47,8 +47,9 @@ export function createModuleLoader(resolveFrom: string): ModuleLoader {
 }
 
 /**
- * `import()` as a module at that place would do it: for names that only the program's loaders know, and for Node's own
- * words about what cannot be found. Node warns once that this is an experiment.
+ * Creates an `import()` that behaves as if it were called from `from`. It handles specifiers that only the
+ * application's loaders know, and produces the standard errors for missing modules. Node.js prints one experimental
+ * warning for it.
  */
 function createImport(from: string): ModuleLoader {
   const script = new vm.Script('(specifier) => import(specifier)', {

@@ -1,6 +1,11 @@
 /**
- * A node: the application's processes, their threads, and the connections to other nodes. An application usually has
- * one node. With `threads: 0`, several nodes can share a thread, which tests and simulations rely on.
+ * A node: the application's processes, their threads, and the connections to other nodes.
+ *
+ * Invariants:
+ *
+ * - Thread 0 is the thread that started the node. It starts, watches and replaces all other threads.
+ * - Only the system thread owns connections. If it is lost, all connections close, and its replacement reconnects under
+ *   the same node name and creation.
  */
 import { EventEmitter } from 'eventemitter3';
 import { noteProved } from '../admission.ts';
@@ -43,23 +48,26 @@ import { awaitThreadEnd, Threads } from './threads.ts';
 import { assertOwnThread, loadWorkers } from './workers.ts';
 
 /**
- * Events of a node. They are for people and logs; what must be ordered with messages is a signal (`self.monitorNode`).
+ * The events of a `LocalNode` and their arguments. They are meant for logging and are not ordered with messages. Use
+ * `monitorNode` if the order matters.
  */
 export interface NodeEvents {
+  /** A node has connected. `hidden` is true if the connection is hidden in Erlang's sense. */
   nodeup: [node: string, hidden: boolean];
+  /** The connection to a node has closed. */
   nodedown: [node: string, reason: string];
-  /** A node could not be reached; everything sent to it meanwhile is lost. */
+  /** A connection attempt failed. All messages that were queued for the node are lost. */
   unreachable: [node: string, reason: string];
   /**
-   * A connection was refused or ended for what came over it: a wrong cookie, a bad frame, a bad certificate. The error
-   * says which and from where.
+   * A connection was refused or closed, for example because of a wrong cookie, a malformed frame or an invalid
+   * certificate. The error identifies the cause and the peer.
    */
   refused: [error: QuorateError];
-  /** A worker thread was lost (with the exit reason of its processes) or is there again. */
+  /** A worker thread was lost or has been replaced. For `lost`, `reason` is the exit reason of its processes. */
   thread: [thread: number, what: 'lost' | 'replaced', reason: unknown];
   /**
-   * A thread does not get to its event loop (`ended` false), or does so again. A log is better served by the channel
-   * `quorate:long-schedule`.
+   * The event loop of a thread is blocked (`ended` is false) or has resumed (`ended` is true). The same report is
+   * published on the diagnostics channel `quorate:long-schedule`.
    */
   longSchedule: [report: LongScheduleReport];
 }
@@ -75,22 +83,31 @@ const NODE_EVENTS: Record<keyof NodeEvents, true> = {
 
 const LONG_SCHEDULE_MS = 500;
 
+/**
+ * A node in Erlang's sense: a set of processes, the threads that run them, and the connections to other nodes. Create
+ * one with `LocalNode.start`.
+ *
+ * An application usually has one node. The first node of a thread is the one that functions such as `spawn` use outside
+ * a process. With `threads: 0`, several nodes can share a thread, which is useful in tests.
+ */
 export class LocalNode {
+  /** The node name, or `nonode@nohost` if the node is not distributed. */
   readonly name: string;
-  /** The same as terms have it. */
+  /** The node name as an atom, like Erlang's `node/0`. */
   readonly nodeAtom: Atom;
+  /** A random number that distinguishes this incarnation of the node from others with the same name, as in OTP. */
   readonly creation: number;
-  /** The thread that holds the connections; 0 is the one that started the node. */
+  /** The number of the thread that owns the connections: 1, or 0 with `threads: 0`. */
   readonly systemThread: number;
   readonly #options: NodeOptions;
   readonly #events = new EventEmitter<NodeEvents>();
   readonly #thread: NodeThread;
   readonly #threads: Threads | null;
   readonly #resolveFrom: string;
-  /** URL of the module that runs in each thread. */
+  /** The URL of the module that each worker thread runs. */
   readonly #entry: string;
   readonly #offloading: Offloading;
-  /** Connected now, for the day the system thread is lost. */
+  /** The connected nodes. They are reconnected if the system thread is lost. */
   readonly #peers = new Set<string>();
   readonly #formerPeers = new Set<string>();
   readonly #lastWorks: (() => unknown)[] = [];
@@ -159,12 +176,23 @@ export class LocalNode {
   }
 
   /**
-   * Starts a node. Rejects with `badarg` (what is wrong with an option), `name_taken`, `port_in_use`,
-   * `epmd_unreachable`, `system_limit` (no file handles).
+   * Starts a node and resolves when its threads are ready. A node with a `name` also listens for other nodes, like
+   * Erlang's `net_kernel:start/2`.
    *
    * ```ts
    * const node = await LocalNode.start({ name: 'app@127.0.0.1', cookie: 'secret' });
    * ```
+   *
+   * The promise rejects with one of these codes:
+   *
+   * - `badarg`: an option is invalid.
+   * - `name_taken`: EPMD already has a running node with this name.
+   * - `port_in_use`, `port_forbidden`, `bad_address`, `listen_failed`: the node cannot listen on its address.
+   * - `epmd_unreachable`: no EPMD answers.
+   * - `bad_certificate`: the TLS files cannot be read or used.
+   * - `module_failed`: a `preload` module failed to load.
+   * - `thread_ended`: a worker thread failed, or was not ready within 30 seconds.
+   * - `system_limit`: too few file descriptors are free.
    */
   static async start(options: NodeOptions = {}): Promise<LocalNode> {
     assertOwnThread();
@@ -172,7 +200,7 @@ export class LocalNode {
     if (options.name !== undefined) assertNodeName(options.name);
     const open = options.threads === 0 ? null : await loadWorkers();
     const node = new LocalNode(options, options.name === undefined ? NONODE : nameAtom(options.name), open);
-    // who is not on a simulated node is not in its time either: what he waited for would never come
+    // A node with its own `Env` runs on simulated time, so it must not become the default for code on real time.
     if (options.env === undefined) offerDefaultScheduler(node.scheduler);
     try {
       await node.#threads?.start(node.#thread);
@@ -194,17 +222,19 @@ export class LocalNode {
     return this.#thread.scheduler;
   }
 
-  /** The port that other nodes connect to; 0 when the node is not distributed. */
+  /** The port that the node listens on, or 0 if the node is not distributed. */
   get port(): number {
     return this.#network.port;
   }
 
-  /** How many worker threads the node has. */
+  /** The number of worker threads, excluding threads for `isolated` processes and `offload`. */
   get threads(): number {
     return this.#options.threads ?? 1;
   }
 
+  /** Starts `fn` as a process on the thread that started this node. See the function `spawn`. */
   spawn(fn: ProcessFunction, options?: SpawnOptions): Pid;
+  /** Starts an exported function as a process on any thread or node. See the function `spawn` for its errors. */
   spawn(module: string, exported: string, args?: readonly unknown[], options?: PlacedSpawnOptions): Promise<Pid>;
   spawn(
     what: ProcessFunction | string,
@@ -217,18 +247,19 @@ export class LocalNode {
   }
 
   /**
-   * Runs `fn` in a process of its own and resolves to what it returns. Rejects with what it throws, or with `exited`
-   * (and the reason) when the process is ended by others first.
+   * Runs `fn` in a new process of this node and resolves to its result. See the function `run`.
+   *
+   * @throws (rejects) the error that `fn` throws, or `exited` if the process exits before `fn` returns
    */
   run<T>(fn: (self: Self) => T | Promise<T>, options?: SpawnOptions): Promise<T> {
     return runProcess(this.scheduler, fn, options);
   }
 
   /**
-   * Calls an exported function on a thread for CPU-bound work and resolves to its result, as the function `offload`.
+   * Calls an exported function on this node's pool for CPU-bound work. See the function `offload`.
    *
-   * @throws (rejects) what the function threw; `aborted`, `thread_ended`, `module_not_found`, `module_failed`, `undef`,
-   * `not_sendable`, `badarg`
+   * @throws (rejects) the error that the function throws; `aborted`, `thread_ended`, `module_not_found`,
+   * `module_failed`, `undef`, `not_sendable` or `badarg`
    */
   offload(
     module: string,
@@ -239,38 +270,51 @@ export class LocalNode {
     return offloadFrom(this.scheduler, undefined, module, exported, args, options);
   }
 
-  /** Sends a message in the name of nobody. */
+  /** Sends a message from outside any process, without backpressure. See the function `send`. */
   send(to: Destination, message: unknown): void {
     this.scheduler.send(makePid(this.nodeAtom, this.creation, 0, 0), to, message);
   }
 
+  /** Returns the process that is registered under `name` on this node, or undefined. */
   whereis(name: string | Atom): Pid | undefined {
     return this.scheduler.whereis(name);
   }
 
+  /** Registers a process under a name on this node. See the function `register` for its errors. */
   register(name: string | Atom, pid: Pid | Self): void {
     this.scheduler.register(name, pid);
   }
 
+  /** Resolves to a snapshot of a process of this node, or to undefined. See the function `processInfo`. */
   processInfo(pid: Pid | Self): Promise<ProcessInfo | undefined> {
     return this.scheduler.processInfo(pid);
   }
 
-  /** The processes of all threads, without their messages. Not of one that has been held up for two seconds. */
+  /**
+   * Resolves to snapshots of all processes, without their messages. It is similar to Erlang's `processes/0`. Threads
+   * that have been blocked for 2 seconds, or that do not reply within 15 seconds, are omitted.
+   */
   processes(): Promise<readonly ProcessInfo[]> {
     return this.#threads?.processes() ?? Promise.resolve(processList(this.scheduler));
   }
 
+  /** Returns whether a process of this node is alive. It throws `badarg` for a process of another node. */
   isAlive(pid: Pid | Self): boolean {
     return this.scheduler.isAlive(pid);
   }
 
-  /** Connects to a node, and resolves to false if that fails. The `unreachable` event says why, and may come later. */
+  /**
+   * Connects to a node, like Erlang's `net_kernel:connect_node/1`. This is optional, because the first signal to a node
+   * also connects. Resolves to false on failure. The `unreachable` event gives the reason, and may be emitted later.
+   */
   async connect(node: string | Atom): Promise<boolean> {
     return this.#thread.connect(toName(node, 'connect'));
   }
 
-  /** Ends the connection to a node; false when there was none. */
+  /**
+   * Closes the connection to a node, like Erlang's `disconnect_node/1`. Links and monitors to its processes fire with
+   * `noconnection`. Resolves to false if the node was not connected.
+   */
   async disconnect(node: string | Atom): Promise<boolean> {
     return this.#thread.disconnect(toName(node, 'disconnect'));
   }
@@ -286,21 +330,27 @@ export class LocalNode {
     return this.#network.setCookie(toName(node, 'setCookie'), cookie);
   }
 
-  /** The nodes to which or from which a connection is being made. */
+  /** Resolves to the names of the nodes with an incoming or outgoing connection attempt in progress. */
   async connecting(): Promise<readonly string[]> {
     return (await this.#thread.connecting()).map((node) => node.name);
   }
 
-  /** The nodes that this one is connected to, hidden ones too. */
+  /** Returns the names of all connected nodes, including hidden nodes, like Erlang's `nodes(connected)`. */
   nodes(): readonly string[] {
     return this.#thread.nodes().map((node) => node.name);
   }
 
+  /** Resolves to the statistics of each thread. Threads that do not reply within 2 seconds are omitted. */
   stats(): Promise<readonly ThreadStats[]> {
     return this.#threads?.stats() ?? Promise.resolve([statsOf(this.#thread)]);
   }
 
-  /** Terminates a worker thread, whatever it does. Its processes exit `killed`; a new thread takes its place. */
+  /**
+   * Terminates a worker thread even if it is blocked. Its processes exit with `killed`. The thread is then replaced,
+   * unless it belonged to an isolated process.
+   *
+   * @throws `badarg` if `thread` is not a positive integer or the node has no worker threads
+   */
   killThread(thread: number): void {
     if (!Number.isInteger(thread) || thread < 1 || this.#threads === null) {
       throw invalidArgument('killThread', 'thread', 'the number of a worker thread', thread);
@@ -308,34 +358,42 @@ export class LocalNode {
     this.#threads.kill(thread);
   }
 
-  /** @throws `badarg` for an unknown event */
+  /**
+   * Adds a listener for one of the `NodeEvents`.
+   *
+   * @throws `badarg` for an unknown event
+   */
   on<E extends keyof NodeEvents>(event: E, listener: (...args: NodeEvents[E]) => void): this {
     this.#events.on(knownEvent(event, NODE_EVENTS), listener as never);
     return this;
   }
 
+  /** Removes a listener that `on` added. */
   off<E extends keyof NodeEvents>(event: E, listener: (...args: NodeEvents[E]) => void): this {
     this.#events.off(event, listener as never);
     return this;
   }
 
-  /** Whether `stop` was called. */
+  /** Whether `stop` has been called. */
   get isStopping(): boolean {
     return this.#stopped !== null;
   }
 
-  /** Ends the node: its connections, its processes (`shutdown`), its threads. */
+  /**
+   * Stops the node. It closes the connections, ends all processes with the reason `shutdown`, and stops the threads.
+   * Processes cannot trap this exit, so stop supervision trees first. Repeated calls return the same promise.
+   */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
   }
 
-  /** What `stop` does last, when no process and no thread is left. @internal */
+  /** Registers a callback that `stop` runs after all processes and threads have ended. @internal */
   afterStop(work: () => unknown): void {
     this.#lastWorks.push(work);
   }
 
-  /** For how long that worker thread has not got to its event loop. @internal */
+  /** How long the event loop of a worker thread has been blocked, in milliseconds. @internal */
   silentMs(thread: number): number {
     return this.#threads?.silentMs(thread) ?? 0;
   }
@@ -383,7 +441,7 @@ export class LocalNode {
     });
   }
 
-  /** The system thread was lost with all connections. False: the new one is lost too, or the node stops. */
+  /** Restarts networking after the system thread was lost. False if its replacement is lost or the node is stopping. */
   async #joinAgain(): Promise<boolean> {
     for (const peer of this.#peers) {
       this.#formerPeers.add(peer);
@@ -401,7 +459,7 @@ export class LocalNode {
   }
 }
 
-/** Tells lives of a node apart; EPMD's 0 to 3 are avoided, as OTP does. */
+/** Picks the creation number, which distinguishes incarnations of a node. Like OTP, it avoids the values 0 to 3. */
 function createCreation(env: Env): number {
   return 4 + (new DataView(env.randomBytes(4).buffer).getUint32(0) % (2 ** 32 - 4));
 }

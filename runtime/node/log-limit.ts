@@ -1,9 +1,7 @@
-/**
- * Keeps what others can cause at will from filling the log: the same once a minute, and only so many different lines.
- */
+/** Rate-limits log lines that a peer can trigger. Each distinct line is logged once a minute, up to a fixed number. */
 import { plainText } from '../plain-text.ts';
 
-/** So much of each is kept. */
+/** Lines are compared by this many leading characters. */
 const CHARACTERS_MAX = 1000;
 const PERIOD_MS = 60_000;
 const LINES_MAX = 50;
@@ -13,13 +11,13 @@ export class LogLimit {
   readonly #seen = new Set<string>();
   #since = 0;
 
-  /** @param now milliseconds on a clock that never goes back */
+  /** @param now a monotonic clock, in milliseconds */
   constructor(now: () => number) {
     this.#now = now;
     this.#since = now();
   }
 
-  /** Whether a line about this may be written now. */
+  /** Returns true if a line with this key may be logged now, and records it. */
   admits(about: string): boolean {
     const what = plainText(about, CHARACTERS_MAX);
     if (this.#now() - this.#since >= PERIOD_MS) {

@@ -32,9 +32,9 @@ const REASON_CHARACTERS_MAX = 12_000;
 
 type RuntimeEvent = EventOf<RuntimeLogFields>;
 
-/** Logs what concerns processes and connections of that node until the returned function is called. */
+/** Logs the reports about a node's processes and connections until the returned function is called. */
 export function logReports(node: Atom, creation: number, logger: Logger, now: () => number): () => void {
-  // a flood of one code hides no other
+  // Codes have their own limit, so that a flood of one code cannot suppress the first line of another.
   const [lines, codes] = [new LogLimit(now), new LogLimit(now)];
   const crashes = new KnownCrashes();
   const log = (event: RuntimeEvent): void => writeLog(logger, logLine(RUNTIME_LOG, node.name, event));
@@ -76,8 +76,9 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
 }
 
 /**
- * A crash is logged by the process that it happened in, once: not again by its supervisor, nor by those above when it
- * was a start. What was thrown is always logged there; of other reasons it is known from the crashes of late.
+ * Remembers recent crashes so that each is logged only once, for the process that crashed. Its supervisor does not log
+ * it again, and neither do higher supervisors if the crash made a start fail. A thrown error is always logged by its
+ * process. Other reasons are compared with the recent crashes.
  */
 class KnownCrashes {
   readonly #seen = new Set<string>();
@@ -95,13 +96,13 @@ class KnownCrashes {
     const { root } = explainReason(reason);
     const isSeen = this.#seen.has(describeValue(root));
     if (pid === undefined) return isThrown(root) || isSeen;
-    // else another process has thrown it, and taken the child along by a link
+    // If the error has been seen for another pid, that process threw it and ended the child through a link.
     const mayBeOnItsWay = pidThread(pid) !== pidThread(supervisor) && isThrown(root) && !isSeen;
     return this.#seen.has(pid.toString()) || mayBeOnItsWay;
   }
 }
 
-/** The child ended by `{shutdown, Text}`: it has said why, in words. */
+/** True if the child exited with `{shutdown, Text}`, which is an intended stop with an explanation. */
 function isPlanned({ context, reason }: SupervisorReport): boolean {
   return context === 'child_terminated' && isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string';
 }
@@ -126,19 +127,19 @@ function crashEvent(report: CrashReport): RuntimeEvent {
   };
 }
 
-/** Of an Error its name too; its stack is shown below. */
+/** Describes the cause of a crash. An Error is shown with its name, and its stack is a separate field. */
 function describeWhy({ error, reason }: CrashReport): string {
   const isError = error instanceof Error && error.name !== 'ProcessExit' && error.name !== 'ProcessError';
   return isError ? `${error.name}: ${error.message}` : showReason(reason);
 }
 
-/** Only the message of an Error may have several lines, as that of an assertion has. */
+/** Formats a reason as one line. Only an Error's message, such as that of an assertion, may span several lines. */
 function showReason(reason: unknown): string {
   const { text, error } = explainReason(reason);
   return error === undefined ? plainText(text, REASON_CHARACTERS_MAX) : text;
 }
 
-/** What a server handled, without what it came in. */
+/** Formats a message without the `$gen_call` or `$gen_cast` envelope. */
 function showMessage(message: unknown): string {
   if (isTagged(message, GEN_CALL, 3)) return `call ${show(message[2])}`;
   return isCast(message) ? `cast ${show(message[1])}` : show(message);

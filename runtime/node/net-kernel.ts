@@ -1,6 +1,7 @@
 /**
- * The process `net_kernel` that every Erlang node has: `net_adm:ping` asks it `is_auth`, and disconnects a node that
- * does not answer `yes`. As the group leader of what we spawn there it has their own node print what they print.
+ * The `net_kernel` process that Erlang expects on every node. `net_adm:ping` sends it `is_auth`, and disconnects unless
+ * the reply is `yes`. It is also the group leader of the processes that this node spawns on Erlang nodes, and redirects
+ * their output to the `user` process of their own node.
  */
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
@@ -20,7 +21,7 @@ export function startNetKernel(scheduler: Scheduler): void {
   keepRunning(scheduler, NET_KERNEL, netKernel);
 }
 
-/** Starts a process that other nodes need under that name, and restarts it whenever it ends. */
+/** Starts a registered process that other nodes depend on, and restarts it whenever it exits. */
 export function keepRunning(scheduler: Scheduler, name: Atom, fn: (self: Self) => Promise<void>): void {
   const keep = async (self: Self): Promise<never> => {
     innerOf(self).isInternal = true;
@@ -33,7 +34,7 @@ export function keepRunning(scheduler: Scheduler, name: Atom, fn: (self: Self) =
 }
 
 async function netKernel(self: Self): Promise<void> {
-  // A peer that asks and does not read the answers must not keep the others waiting.
+  // Disable backpressure, so that a peer that does not read its replies cannot delay other peers.
   self.setAsyncDist(true);
   for (;;) {
     const message = await self.receive();
@@ -44,7 +45,7 @@ async function netKernel(self: Self): Promise<void> {
   }
 }
 
-/** A tag `[alias | Ref]` is answered to the alias, so that late answers go nowhere. */
+/** Replies to a call. If the tag contains an alias, the reply goes there, so that a late reply is dropped. */
 export function replyToCall(self: Self, caller: Pid, tag: unknown, answer: unknown): void {
   self.send(aliasOf(tag) ?? caller, tuple2(tag, answer));
 }

@@ -19,9 +19,9 @@ import { defaultListenHost } from './reachability.ts';
 import { startNetwork, type StartedNetwork } from './start-network.ts';
 import type { Threads } from './threads.ts';
 
-/** How soon a network that could not be started again is tried once more. */
+/** The delay before a failed restart of the network is retried. */
 const AGAIN_MS = 1000;
-/** What waits for the new thread waits so long for its connections: anybody may sit at a former peer's address. */
+/** How long a restart waits for reconnections. A former peer's address may now belong to a host that never answers. */
 const DIALS_MS = 5000;
 
 interface NodeParts {
@@ -36,13 +36,16 @@ export class Networking {
   port = 0;
   readonly admission: Admission = createAdmission();
   readonly #node: NodeParts;
-  /** Names that were ever given a cookie. */
+  /** The nodes for which `setCookie` has ever been called. */
   readonly #withCookies = new Set<Atom>();
   #own: StartedNetwork | null = null;
   #tls: Pems | null = null;
-  /** For the next system thread, when the files may be of no use. The present one reads them itself. */
+  /**
+   * Keeps the last usable certificates for a replacement system thread, in case the files are invalid when it starts.
+   * The current system thread watches the files itself.
+   */
   #renewals: TimerHandle | null = null;
-  /** A later restart, and the stop, end the attempts of one before. */
+  /** Incremented by each restart and by `stop`, which ends the retries of an earlier restart. */
   #turn = 0;
 
   constructor(node: NodeParts) {
@@ -63,19 +66,22 @@ export class Networking {
       );
     const options = { ...given, tls: this.#tls };
     this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
-    // these may have changed while it started
+    // The cookies may have changed while the network was starting.
     const { cookies } = this.admission;
     await Promise.all(Array.from(this.#withCookies, (node) => thread.setCookie(node, cookies.get(node.name) ?? null)));
   }
 
-  /** Under the same name and creation, until it works; then it dials. False: it is not wanted any more. */
+  /**
+   * Restarts the network with the same name and creation, retrying until it succeeds, and then reconnects. Resolves to
+   * false if the restart was superseded.
+   */
   async restart(dial: () => Promise<unknown>): Promise<boolean> {
     const { env, spawner, nodeName } = this.#node.thread.scheduler;
     for (const turn = ++this.#turn; turn === this.#turn;) {
       try {
         await this.start();
         await Promise.race([dial(), sleep(env, DIALS_MS, true)]);
-        // dials end with their thread, before its loss is told
+        // Connection attempts also end when the new thread dies, which can be before its loss is reported.
         return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
       } catch (error) {
         reportOnNode(nodeName.name, { code: 'network_restart_failed', detail: String(error) });
@@ -91,7 +97,7 @@ export class Networking {
     return this.#node.thread.setCookie(node, cookie);
   }
 
-  /** Its thread is lost, or the node stops. */
+  /** Called when the system thread is lost or the node stops. */
   async stop(): Promise<void> {
     this.#turn += 1;
     this.#renewals?.cancel();
@@ -126,7 +132,7 @@ export class Networking {
 }
 
 const DEFAULT_SILENCE_MS = 5000;
-/** Where one thread does everything, a program that computes is as silent as one that stands still. */
+/** With a single thread, CPU-bound application code also blocks heartbeats, so the timeout is longer. */
 const ONE_THREAD_SILENCE_MS = 15_000;
 const DEFAULT_TICKTIME_MS = 60_000;
 

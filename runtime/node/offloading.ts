@@ -24,12 +24,13 @@ import type { CopyChoice } from './own-copy.ts';
 import type { Threads } from './threads.ts';
 import { loadWorkers } from './workers.ts';
 
+/** Options for `offload`. */
 export interface OffloadOptions {
-  /** Ends the work, also when it is in an endless loop; the call rejects with `aborted`. */
+  /** Aborts the call, even in an infinite loop, by terminating its thread. The call rejects with `aborted`. */
   readonly signal?: AbortSignal;
 }
 
-/** @param ended fires when the process that called has ended: nobody waits for the work any more */
+/** @param ended aborted when the calling process exits, after which the result is not needed */
 export async function offloadFrom(
   scheduler: Scheduler,
   ended: AbortSignal | undefined,
@@ -66,21 +67,21 @@ export async function offloadFrom(
 }
 
 interface OffloadingOptions {
-  /** Most threads; default: one less than the machine has cores, at least one. */
+  /** The maximum number of threads. Default: the number of cores minus one, but at least one. */
   readonly threads?: number;
   readonly resolveFrom: string;
-  /** URL of the module that runs in each thread. */
+  /** The URL of the module that each thread runs. */
   readonly entry: string;
 }
 
-/** An idle thread ends after this time. */
+/** How long an idle thread is kept. */
 const IDLE_MS = 10_000;
 
 export class Offloading {
   readonly #options: OffloadingOptions;
   #pool: Promise<Workers> | null = null;
   readonly #threads: number;
-  /** Not in the pool's own queue, which gets no new thread when one is terminated. */
+  /** Calls wait here, because the pool does not start a new thread for its own queue after one is terminated. */
   readonly #waiting = new Fifo<() => boolean>();
   #running = 0;
   #isClosed = false;
@@ -90,7 +91,7 @@ export class Offloading {
     this.#threads = options.threads ?? Math.max(1, availableParallelism() - 1);
   }
 
-  /** @throws (rejects) `aborted`, `thread_ended` when the thread died of the work (out of memory, `process.exit`) */
+  /** @throws (rejects) `aborted`, or `thread_ended` if the function ran out of memory or called `process.exit` */
   async run(work: OffloadWork, signal: AbortSignal): Promise<OffloadAnswer> {
     if (signal.aborted) throw createAbortedError(work, signal);
     const { resolveFrom, entry } = this.#options;
@@ -134,7 +135,7 @@ export class Offloading {
 
   async #open(): Promise<Workers> {
     const open = await loadWorkers().catch((error: unknown) => {
-      this.#pool = null; // the next call tries again
+      this.#pool = null; // The next call retries.
       throw error;
     });
     return open({
@@ -150,7 +151,7 @@ function createAbortedError(work: OffloadWork, signal: AbortSignal): QuorateErro
   return runtimeError('offload_aborted', { module: work.module, exported: work.exported }, signal.reason);
 }
 
-/** What the thread that started the node does for all threads. */
+/** Creates the operations that thread 0 performs on behalf of all threads. */
 export function createHost(threads: Threads | null, offloading: Offloading): ThreadHost {
   return {
     isolate: async (memoryLimitMb) => {

@@ -1,6 +1,6 @@
 /**
- * How a node finds others: through EPMD, or through a function of the user's. With a system thread of its own that
- * function stays on the thread that started the node and is asked through a port.
+ * Creates the directory through which a node finds other nodes: EPMD, or the application's `resolve` function. That
+ * function stays on the thread that started the node, and a separate system thread calls it through a port.
  */
 import type { MessagePort } from 'node:worker_threads';
 import { createResolveDirectory, type NodeDirectory, type ResolveNode } from '../dist/node-directory.ts';
@@ -24,7 +24,7 @@ interface Surroundings {
   readonly transport: Transport;
 }
 
-/** Where `resolve` is not given; `listen`: where the node listens, so that others find it when they can reach it. */
+/** Creates the directory for a node without a `resolve` option. `listen` determines where EPMD must be reachable. */
 export function openDirectory(
   { epmd, listen }: Pick<NetworkOptions, 'epmd' | 'listen'>,
   { env, transport }: Surroundings,
@@ -65,7 +65,7 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
   };
 }
 
-/** The directory of a system thread. */
+/** Creates the directory on a system thread that is a worker. `resolver` is the port of `exposeResolver`, if any. */
 export function createDirectory(
   options: Pick<NetworkOptions, 'epmd' | 'listen'>,
   resolver: MessagePort | null,
@@ -82,7 +82,7 @@ export function createDirectory(
   };
 }
 
-/** Answers a system thread's questions with the user's function. */
+/** Makes the application's `resolve` function available to the system thread. */
 export function exposeResolver(resolve: ResolveNode, port: MessagePort): void {
   const api: ResolverControl = { resolve: async (name) => resolve(name) };
   exposeControl(api, port);

@@ -1,4 +1,4 @@
-/** The options of a node, checked before anything starts. */
+/** The options of a node, and their validation. */
 import { runtimeError } from '../errors.ts';
 import { invalidArgument, invalidType } from '../invalid-argument.ts';
 import type { ResolveNode } from '../dist/node-directory.ts';
@@ -13,98 +13,118 @@ import { assertLogger, type Logger } from '../log.ts';
 import type { TlsOptions } from '../transport/certificates.ts';
 import type { Transport } from '../transport/transport.ts';
 
+/** Options for `LocalNode.start`. An unknown or invalid option is rejected with `badarg`. */
 export interface NodeOptions {
   /**
-   * `name@host`, in ASCII. Without a name the node is not distributed and opens no port. A node named
-   * `quorate-PORT@host` listens on that port, and other quorate nodes find it without EPMD.
+   * The node name, `name@host` in ASCII, like `erl -name`. Without a name, the node is not distributed and opens no
+   * port. A node named `quorate-PORT@host` listens on that port, and other quorate nodes find it without EPMD.
    */
   readonly name?: string;
-  /** What nodes must share to connect. Needed with `name`. */
+  /** The shared secret that nodes need in order to connect, like `erl -setcookie`. Required with `name`. */
   readonly cookie?: string;
   /**
-   * Worker threads, default 1. The first one is the system thread, which holds the connections to other nodes and
-   * the store. 0: everything on the calling thread.
+   * The number of worker threads, from 0 to 1023. The first worker is the system thread, which runs the connections and
+   * the store. With 0, everything runs on the calling thread. Default: 1.
    */
   readonly threads?: number;
   /**
-   * Whether OTP nodes list this one only among hidden nodes (default true). It takes no part in their `global`, whose
-   * `sync()` waits for ever for a node that is not hidden.
+   * Whether Erlang nodes treat this node as hidden, like `erl -hidden`. Default: true. quorate does not implement OTP's
+   * `global`, so `global:sync/0` hangs on an Erlang node if this node is visible.
    */
   readonly hidden?: boolean;
   /**
-   * Where to listen. Default: any free port at the host of `name`: n1@127.0.0.1 is reached from this machine only,
-   * n1@10.0.0.1 at that address, and n1@server-1 at all addresses of the machine. With `resolve` the default is
-   * 127.0.0.1.
+   * The address to listen on. By default, the port is any free port and the host follows from `name`:
+   *
+   * - `n1@127.0.0.1` is reachable only from this machine.
+   * - `n1@10.0.0.1` listens on that address.
+   * - `n1@server-1` listens on all addresses.
+   *
+   * With `resolve`, the default host is 127.0.0.1.
    */
   readonly listen?: { readonly host?: string; readonly port?: number };
   /**
-   * How nodes find each other: EPMD (default; its port from `ERL_EPMD_PORT`, else 4369), or `resolve`. False: all nodes
-   * listen on the same port, `listen.port`, each at the host of its name, and only that port has to be open.
+   * Configures EPMD, Erlang's port mapper, through which nodes find each other by default. With false, no EPMD is used:
+   * every node must listen on the same `listen.port` at the host in its name, and only that port has to be open.
    */
   readonly epmd?: EpmdOptions | false;
+  /**
+   * Replaces EPMD with a function that maps a full node name to `{ host, port }`, or to null if the node is unknown. It
+   * may be async. It cannot be combined with `epmd`.
+   */
   readonly resolve?: ResolveNode;
   /**
-   * Whether whole floats that come from nodes of Erlang are `Float` objects, so that they go back as floats. Default
-   * false: they are numbers.
+   * Decodes whole-number floats from Erlang nodes, such as `1.0`, as `Float` objects, so that they remain floats when
+   * they are sent back. Default: false, which decodes them as numbers.
    */
   readonly keepFloats?: boolean;
-  /** A node of Erlang that is silent for this long is gone; the same on all nodes. Default 60,000 ms. */
+  /**
+   * How long a connection to an Erlang node may be silent before it is closed, in milliseconds. It corresponds to
+   * Erlang's `net_ticktime` and must be the same on all nodes. Default: 60,000.
+   */
   readonly netTicktimeMs?: number;
   /**
-   * How long other nodes of quorate hear nothing from this one before it is gone; it tells them. Default 5,000 ms, and
-   * 15,000 ms with `threads: 0`, where a program that computes cannot answer: what holds its event loop up for longer
-   * costs it its connections, and with them keys and names that live as long as it does. So may half that time, as it
-   * counts from the last that was sent.
+   * How long other quorate nodes wait for traffic from this node before they disconnect it, in milliseconds. This node
+   * announces the value when it connects. Default: 5,000, or 15,000 with `threads: 0`, but at most `netTicktimeMs`.
+   *
+   * If the system thread is blocked for that long, the node loses its connections, and with them its ephemeral keys and
+   * names. Half of that time can be enough, because it counts from the last data sent. With `threads: 0`, the system
+   * thread is the application's own thread.
    */
   readonly silenceMs?: number;
-  /** Connect over TLS, with certificates on both sides; the same on all nodes. Default: plain TCP. */
+  /** Encrypts connections with mutual TLS. Either all nodes use TLS or none does. Default: plain TCP. */
   readonly tls?: TlsOptions;
+  /** Resource limits for connections to other nodes. */
   readonly limits?: WireLimits;
   /**
-   * Whether processes are found by `self()` in their code. Default true; false spares Node 20 the cost of
-   * AsyncLocalStorage.
+   * Whether `self()` and functions such as `receive` can find the calling process. Default: true. With false, processes
+   * must use their `self` argument, which avoids the cost of AsyncLocalStorage on Node.js 20.
    */
   readonly implicitSelf?: boolean;
   /**
-   * What other nodes may start here by spawn(node, module, function, args), and call by `rpc` and `erpc`. On the thread
-   * that started the node also found by spawns of this program.
+   * The functions that other nodes may spawn on this node, or call with Erlang's `rpc` and `erpc`. They run on the
+   * thread that started the node. Local spawns on that thread can use these module names too. Default: none.
    */
   readonly modules?: ModuleTable;
-  /** The thread for processes that are spawned by module and say none. Default `caller`: the spawner's own. */
+  /** The thread for spawns by module that have no `thread` option. Default: `caller`. */
   readonly placement?: Placement;
   /**
-   * Most threads for `offload`; default: one less than the machine has cores. They are started when needed, and end
-   * when idle.
+   * The maximum number of threads for `offload`. They start on demand and end after 10 idle seconds. Default: the
+   * number of cores minus one, but at least one.
    */
   readonly offloadThreads?: number;
   /**
-   * How much the JavaScript heap of each worker thread may grow, in megabytes, at least 16. Default: Node's own limit.
-   * A thread that needs more is lost.
+   * The maximum JavaScript heap size of each worker thread, in megabytes (at least 16). A thread that exceeds it is
+   * terminated with its processes and replaced. Default: the limit of Node.js.
    */
   readonly threadMemoryLimitMb?: number;
-  /** A thread that does not get to its event loop for this long is reported (`longSchedule`). Default 500 ms. */
+  /**
+   * How long a thread may block its event loop before a `longSchedule` event is emitted, in milliseconds (at least 10).
+   * It is similar to `long_schedule` in Erlang's `erlang:system_monitor/2`. Default: 500.
+   */
   readonly longScheduleMs?: number;
   /**
-   * URL of a module of the application: from there package names in spawns by module are looked up. Default: the
-   * program's main module.
+   * The URL from which package names are resolved in spawns by module, such as `import.meta.url`. Default: the
+   * application's main module.
    */
   readonly resolveFrom?: string | URL;
   /**
-   * URLs of modules that each worker thread loads before any process runs on it, threads of isolated processes too: for
-   * what has to be set up once per thread. The calling thread is the program's own affair. Until all are loaded
-   * the thread is alone: to what they spawn, processes of other threads look dead.
+   * The URLs of modules that every worker thread, including isolated threads, loads before it runs processes. Use it
+   * for per-thread setup. The calling thread does not load them.
+   *
+   * The thread joins the node only after all of them have loaded. Until then, code in these modules sees the processes
+   * of other threads as dead.
    */
   readonly preload?: readonly (string | URL)[];
-  /** URL of the module that runs in each worker thread, for programs that are bundled; see `createThreadEntry`. */
+  /** The URL of the module that each worker thread runs. Bundled applications may need it; see `createThreadEntry`. */
   readonly threadEntry?: string | URL;
   /**
-   * Takes crash, supervisor and trace reports: a function, or a logger as pino's; default: lines on stderr. False:
-   * silence; the diagnostics channels have them all the same.
+   * Receives the node's log lines, such as crash and supervisor reports. It is a function or a pino-style logger. False
+   * disables logging, but reports are still published on the diagnostics channels. Default: standard error.
    */
   readonly logger?: Logger | false;
-  /** Time, randomness and turns; only with `threads: 0`. */
+  /** Replaces the clock, randomness and scheduling, for simulations. Requires `threads: 0`. */
   readonly env?: Env;
-  /** Only with `threads: 0`. */
+  /** Replaces TCP, for simulations. Requires `threads: 0`, and cannot be combined with `tls`. */
   readonly transport?: Transport;
 }
 
@@ -151,7 +171,7 @@ const TLS: Readonly<Record<keyof TlsOptions, true>> = {
   verifyHost: true,
 };
 
-/** `of`: what the caller has called. */
+/** `operation` is the name of the public function, for error messages. */
 export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'): void {
   assertKnown(options, NODE_OPTIONS, of);
   assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], of);
@@ -196,13 +216,13 @@ export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'):
   }
 }
 
-/** To Node an empty one is all addresses. */
+/** Rejects an empty host, which Node.js would interpret as all addresses. */
 export function assertHost(operation: string, argument: string, host: unknown): void {
   if (host === undefined || (typeof host === 'string' && host !== '')) return;
   throw invalidArgument(operation, argument, 'an IP address or a host name', host);
 }
 
-/** No value is shown: it may be a secret. */
+/** The errors show only the type of a value, because the value may be a secret. */
 function assertTls(of: string, tls: TlsOptions): void {
   assertKnown(tls, TLS, `${of}: tls`);
   assertFlags(tls, ['verifyHost'], `${of}: tls`);

@@ -1,8 +1,9 @@
 /**
- * Loaders that compile modules for `require` (tsx does so in CommonJS programs, and in every thread of piscina, which
- * tries `require` first) make a copy of this library beside the one that `import` gives, and neither copy knows the
- * other's atoms, pids and processes. So a thread runs the copy that the program's own modules get, and finds the other
- * modules of this library in the way that its copy came.
+ * Makes each thread use the same copy of the library as the application.
+ *
+ * A loader that compiles modules for `require` creates a second copy beside the one that `import` returns. tsx does
+ * this in CommonJS applications, and in piscina's threads, because piscina tries `require` first. The two copies do not
+ * recognize each other's atoms, pids and processes.
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -10,10 +11,10 @@ import { isRequired } from '../required.ts';
 import { bundled } from './bundled.ts';
 import { registerTsx } from './tsx.ts';
 
-/** URLs of this library's modules, as its package has them (test/tooling/bundle.ts). */
+/** Matches the URLs of this library's modules in the published package (see test/tooling/bundle.ts). */
 const IN_PACKAGE = /^(?:quorate:\/|.*\/dist\/package\/)(.+)$/;
 
-/** As `import(url)`, for modules of the program and for those of this library. */
+/** Like `import(url)`, but loads this library's own modules in the same way as the running copy was loaded. */
 export async function importModule(url: string): Promise<Readonly<Record<string, unknown>>> {
   const own = bundled?.modules[IN_PACKAGE.exec(url)?.[1] ?? ''];
   if (own !== undefined) return own();
@@ -24,15 +25,15 @@ export async function importModule(url: string): Promise<Readonly<Record<string,
   return import(url) as Promise<Readonly<Record<string, unknown>>>;
 }
 
-/** What piscina hands to the function of a thread, to tell which copy is the program's. */
+/** The part of a thread's task that identifies the application's copy of the library. */
 export interface CopyChoice {
-  /** URL of the module that exports the function. */
+  /** The URL of the module that exports the thread's function. */
   readonly entry: string;
-  /** `isRequired` of the thread that started the node. */
+  /** The value of `isRequired` on the thread that started the node. */
   readonly required: boolean;
 }
 
-/** The function of a thread: `run` of this copy, or the default export of the copy that `import` gives. */
+/** Wraps a thread's function. If this is not the application's copy, the task goes to the copy that `import` loads. */
 export function inRightCopy<Task extends CopyChoice, Result>(
   run: (task: Task) => Promise<Result>,
 ): (task: Task) => Promise<Result> {

@@ -1,7 +1,6 @@
 /**
- * What runs in the threads of a node, unless it has a `threadEntry`. Piscina tries `require` first, and where that
- * makes copies (own-copy.ts) this small module is all that is there twice: the library itself comes once, the right
- * way.
+ * The default entry module of worker threads. Piscina tries `require` first, which can create a second copy of a module
+ * (see own-copy.ts). This file loads the library lazily so that only this small file is duplicated.
  */
 import { importModule, inRightCopy, type CopyChoice } from './own-copy.ts';
 import type * as threadEntry from './thread-entry.ts';

@@ -9,13 +9,15 @@ import { EVERYWHERE, isLoopback } from '../transport/transport.ts';
 import type { NodeOptions } from './options.ts';
 
 export const LOOPBACK = '127.0.0.1';
-/** All addresses, of IPv6 too where the machine has it. */
+/** All addresses, including IPv6 addresses if the machine has them. */
 const ANY = '';
 
 /**
- * Where a node listens that was not told: at the address in its name, since there the others look for it. A host's name
- * may mean another address to this host than to others, so that it stands for all addresses, as with OTP. Where others
- * ask a function of the user's instead, that knows of a port too, and both are for the user to say.
+ * Returns the default host to listen on:
+ *
+ * - If the node name contains an IP address, that address, because other nodes connect to it.
+ * - If it contains a host name, all addresses, as in OTP. The name may resolve differently on other hosts.
+ * - With `resolve`, loopback, because the application then chooses the addresses itself.
  */
 export function defaultListenHost({ name = '', resolve }: Pick<NodeOptions, 'name' | 'resolve'>): string {
   const host = resolve === undefined ? hostOf(name) : LOOPBACK;
@@ -23,7 +25,7 @@ export function defaultListenHost({ name = '', resolve }: Pick<NodeOptions, 'nam
   return isLoopback(host) ? LOOPBACK : ANY;
 }
 
-/** Where others look for the EPMD of a node that listens there, besides at loopback. */
+/** Returns the addresses, in addition to loopback, at which other nodes look for this node's EPMD. */
 export function doorHosts(name: string, listenHost: string): readonly string[] {
   const listening = EVERYWHERE.includes(listenHost) ? [hostOf(name), ...ownAddresses(listenHost)] : [listenHost];
   return [...new Set(listening)].filter((host) => host !== 'localhost');
@@ -35,7 +37,7 @@ function ownAddresses(listenHost: string): string[] {
     .map(({ address }) => address);
 }
 
-/** None while the system does not tell, as for want of a file handle: it is asked again and again. */
+/** Returns no interfaces if the system call fails, for example for lack of file descriptors. The caller retries. */
 function interfaces(): NetworkInterfaceInfo[] {
   try {
     return Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
@@ -51,7 +53,7 @@ interface ListeningNode {
   readonly epmdPort: number;
 }
 
-/** Says so, and resolves to true, when others will not find the node under its name. */
+/** Logs a warning and resolves to true if other nodes will not be able to find this node by its name. */
 export async function reportUnreachable(
   { name, listenHost, port, epmdPort }: ListeningNode,
   directory: NodeDirectory,

@@ -1,9 +1,9 @@
 /**
- * Where a package's module lies, as `import` in a module of the application would find it: installed packages and the
- * application's own name, by the `exports` of their package.json. Node tells this only to modules about themselves, or
- * with a warning about an experiment.
+ * Resolves a package specifier as an `import` in the application would, using the `exports` of installed packages and
+ * of the application itself. Node.js resolves specifiers only for the calling module, unless an experimental API is
+ * used.
  *
- * Source: Node's documentation, "Modules: Packages" and the resolution algorithm of "Modules: ECMAScript modules".
+ * Source: the Node.js documentation, "Modules: Packages" and the resolution algorithm in "Modules: ECMAScript modules".
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -18,7 +18,7 @@ interface PackageFile {
   readonly exports?: unknown;
 }
 
-/** The module's file URL; undefined when it is not to be found this way (and `import` may know another). */
+/** Returns the module's file URL, or undefined if it is not found. A custom loader may still be able to find it. */
 export function resolvePackage(specifier: string, from: string): string | undefined {
   const [, name, subpath = ''] = SPECIFIER.exec(specifier) ?? [];
   if (name === undefined || !from.startsWith('file:')) return undefined;
@@ -33,7 +33,7 @@ export function resolvePackage(specifier: string, from: string): string | undefi
   return undefined;
 }
 
-/** The application itself, when it calls itself by name, then the places of installed packages. */
+/** Lists the directories to search: the application's own package if it has that name, then installed packages. */
 function candidates(require: NodeJS.Require, specifier: string, name: string, from: string): string[] {
   const places = (require.resolve.paths(specifier) ?? []).map((modules) => join(modules, name));
   for (let folder = from; folder !== dirname(folder); folder = dirname(folder)) {
@@ -52,7 +52,7 @@ function readPackage(folder: string): PackageFile | undefined {
   }
 }
 
-/** Packages without `exports` are found alike by `import` and `require`. */
+/** Resolves a package that has no `exports`, using the algorithm of `require`. */
 function resolvePlain(require: NodeJS.Require, specifier: string): string | undefined {
   try {
     return pathToFileURL(require.resolve(specifier)).href;
@@ -67,7 +67,7 @@ function resolveExports(exports: unknown, subpath: string): string | undefined {
   if (!isMap) return subpath === '.' ? resolveTarget(exports, '') : undefined;
   const map = exports as Readonly<Record<string, unknown>>;
   if (Object.hasOwn(map, subpath)) return resolveTarget(map[subpath], '');
-  // The most specific pattern counts: the one with the longest part before its star.
+  // The most specific pattern wins, which is the one with the longest prefix before its `*`.
   const patterns = Object.keys(map).filter((key) => key.includes('*'));
   patterns.sort((a, b) => b.indexOf('*') - a.indexOf('*') || b.length - a.length);
   for (const pattern of patterns) {
@@ -78,7 +78,7 @@ function resolveExports(exports: unknown, subpath: string): string | undefined {
   return undefined;
 }
 
-/** @param star what stands for the `*` of the pattern */
+/** @param star the text that the `*` of the pattern matched */
 function resolveTarget(target: unknown, star: string): string | undefined {
   if (typeof target === 'string') return target.startsWith('./') ? target.replaceAll('*', star) : undefined;
   if (Array.isArray(target))

@@ -1,11 +1,12 @@
 /**
- * Remote calls from OTP nodes: `erpc`, which they start here as a process (`erpc:execute_call/4`), and the server
- * `rex`, which older nodes and `rpc:async`-style libraries ask. Only functions that the application registered can be
- * called (`modules` of the node); any other is `undef`, as a function that does not exist is on the BEAM. A function
- * gets the process that runs it, then the arguments; what it returns is the result.
+ * Serves remote calls from Erlang nodes. `erpc` spawns `erpc:execute_call/4` on this node, and older nodes and some
+ * `rpc` functions send requests to the `rex` server.
  *
- * Source: OTP 25, erpc.erl and rpc.erl. Options about standard output (`send_stdout_to_caller`, group leaders) mean
- * nothing here.
+ * Only functions in the node's `modules` option can be called. Any other call fails with `undef`, like a missing
+ * function on the BEAM. A function receives its process and then the arguments, and its return value is the result.
+ *
+ * Source: OTP 25, erpc.erl and rpc.erl. Options for standard output (`send_stdout_to_caller`, group leaders) are
+ * ignored.
  */
 import { ProcessExit, reasonOf } from '../process/exit.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -37,15 +38,15 @@ const UNDEF = nameAtom('undef');
 const BADRPC = nameAtom('badrpc');
 const EXITED = nameAtom('EXIT');
 
-/** How a call ended: `class` and its terms, as erpc reports them. */
+/** The outcome of a call, as erpc reports it. `kind` is `return`, `throw`, `exit` or `error`. */
 interface Result {
   readonly kind: Atom;
   readonly value: unknown;
-  /** Only for errors. */
+  /** Present only for errors. */
   readonly stack?: unknown;
 }
 
-/** What other nodes may start here, with the functions that make remote calls. */
+/** Adds the `erpc` entry points to the application's modules. */
 export function withRpc(modules: ModuleTable): ModuleTable {
   async function execute_call(self: Self, ref: Ref, module: unknown, fn: unknown, args: unknown): Promise<void> {
     const { kind, value, stack } = await apply(modules, self, module, fn, args);
@@ -71,7 +72,7 @@ async function apply(modules: ModuleTable, self: Self, module: unknown, fn: unkn
   }
 }
 
-/** An exit, an error with its stack, or a thrown value. */
+/** Classifies a thrown value as an exit, an error with its stack, or a throw. */
 function describeThrown(thrown: unknown): Result {
   const reason = reasonOf(thrown);
   if (thrown instanceof ProcessExit) return { kind: EXIT, value: reason };
@@ -80,13 +81,13 @@ function describeThrown(thrown: unknown): Result {
   return { kind: THROW, value: (value as readonly unknown[])[1] };
 }
 
-/** Starts the server `rex` on the thread that knows the application's functions. */
+/** Starts the `rex` server. It must run on the thread that has the application's modules. */
 export function startRex(scheduler: Scheduler, modules: ModuleTable): void {
   keepRunning(scheduler, REX, (self) => rex(self, modules));
 }
 
 async function rex(self: Self, modules: ModuleTable): Promise<void> {
-  self.setAsyncDist(true); // as net_kernel
+  self.setAsyncDist(true); // A peer that does not read its replies must not delay other peers.
   for (;;) {
     const message = await self.receive();
     if (!isTuple(message)) continue;
@@ -107,7 +108,7 @@ function untilEnded(self: Self, pid: Pid): Promise<unknown> {
   return innerOf(self).receiveReply(mark, [ref], isDown(ref), Infinity);
 }
 
-/** `{From, Request}`, answered by `{rex, Result}`. */
+/** Serves the legacy format `{From, Request}`. Calls are answered with `{rex, Result}`. */
 function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown): void {
   if (request === FEATURES_REQUEST) self.send(from, tuple3(FEATURES_REPLY, self.nodeAtom, [ERPC]));
   else if (isTagged(request, SBCAST, 3)) passOn(self, from, request[1], request[2]);
@@ -121,7 +122,7 @@ function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
   self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));
 }
 
-/** Runs the call in a process of its own, so that it need hold up no other. Null: it is none. */
+/** Runs a call in a new process, so that it does not block other calls. Returns null if the request is not a call. */
 function serve(
   self: Self,
   modules: ModuleTable,
@@ -143,7 +144,9 @@ function serve(
   });
 }
 
-/** As `rpc:call` returns it: exits and errors are `{badrpc, {'EXIT', Reason}}`, thrown values are results. */
+/**
+ * Formats a result as `rpc:call` does. Exits and errors become `{badrpc, {'EXIT', Reason}}`, and throws are results.
+ */
 function answerOf({ kind, value, stack }: Result): unknown {
   if (kind === RETURN || kind === THROW) return value;
   return tuple2(BADRPC, tuple2(EXITED, stack === undefined ? value : tuple2(value, stack)));

@@ -26,11 +26,11 @@ import { createTlsTransport } from '../transport/tls.ts';
 import type { Transport } from '../transport/transport.ts';
 import { startNetKernel } from './net-kernel.ts';
 
-/** What the thread that started the node is told. */
+/** The events that are reported to the thread that started the node. */
 type NetworkEvents = Omit<NodeControl, 'report'>;
 
 interface Surroundings {
-  /** Closed with the network, and when that cannot be started. */
+  /** It is closed when the network stops or fails to start. */
   readonly directory: NodeDirectory;
   readonly env: Env;
   readonly transport: Transport;
@@ -62,11 +62,11 @@ export async function startNetwork(
     onSignal: (peer, pending, payload) =>
       onSignal(thread, decodes.get(peer.connectionId) as DecodeOptions, peer, pending, payload),
     onUp(peer) {
-      // Of a node of ours a whole float was a `Float`, since its plain numbers are integers when they are whole.
+      // A quorate node encodes whole numbers as integers, so a whole-number float from it was a `Float`.
       decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isOurKind(peer), atoms: peer.atoms });
       absences.onTried(peer.node.name, null);
       thread.onConnected(peer.node, (peer.flags & flagBit('SPAWN')) !== 0n);
-      thread.mesh.flush(); // who hears the event finds it in `nodes()`
+      thread.mesh.flush(); // Flush first, so that a listener of the event finds the node in `nodes()`.
       events.nodeUp(peer.node.name, peer.hidden, isOurKind(peer));
     },
     onDown(peer, reason) {
@@ -108,7 +108,7 @@ export async function startNetwork(
   };
 }
 
-/** `own`: what is wrong with this node. */
+/** `own` reports why other nodes cannot reach this node. */
 function createNetwork(dist: Distribution, absences: Absences, events: NetworkEvents, own: () => Unreachable): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
@@ -132,7 +132,7 @@ function createNetwork(dist: Distribution, absences: Absences, events: NetworkEv
   };
 }
 
-/** @throws WireError for a payload that is no term: the connection it came on is then closed */
+/** @throws WireError if the payload is malformed, which closes its connection */
 function onSignal(
   thread: NodeThread,
   decode: DecodeOptions,
@@ -152,11 +152,11 @@ function onSignal(
 }
 
 /**
- * The thread of this node that a signal is for; the system thread when nobody is there, since it must be answered all
- * the same.
+ * Returns the thread that a signal is for. If the receiver does not exist, this is the system thread, because the
+ * signal may still need a reply.
  */
 function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: Signal): number {
-  // The name may be gone, or another's by now. Of the monitors of thread 0 no account is kept here.
+  // The name may have moved, so find the monitor by its reference. Monitors on thread 0 are not tracked.
   if (signal.kind === 'demonitor' && !isPid(signal.to))
     return scheduler.relations.hasMonitorByName(signal.ref)
       ? scheduler.thread
@@ -165,7 +165,7 @@ function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: 
     const { alias } = signal;
     return scheduler.isOwnNode(alias.nodeAtom, alias.creation) ? refThread(alias) : scheduler.thread;
   }
-  // Modules that other nodes may start are registered with the thread that started the node.
+  // The modules that other nodes may spawn are registered on the thread that started the node.
   if (signal.kind === 'spawnRequest') return 0;
   const to = signal.kind === 'sendName' ? signal.name : signal.to;
   const pid = isPid(to) ? to : scheduler.whereis(to);
@@ -174,16 +174,16 @@ function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: 
   return place === ELSEWHERE || place === GONE ? scheduler.thread : place;
 }
 
-/** Two nodes of one name oust each other far more often. */
+/** How long a duplicate name is reported. Two nodes with the same name displace each other much more often. */
 const TWINS_MS = 15_000;
-/** A node of a cluster that is refused dials again within two seconds. */
+/** How long a wrong cookie is reported. A cluster member that is refused retries within 2 seconds. */
 const REFUSED_MS = 5000;
 
 interface Known {
-  /** Why it could not be connected when that was last tried. */
+  /** Why the last connection attempt failed, or null. */
   reason: string | null;
   twinAtMs: number;
-  /** Who dials may not be found by a dial, as behind NAT: then only its own tell that it runs. */
+  /** When the node last connected with a wrong cookie. For a node behind NAT, this is the only sign that it runs. */
   refusedAtMs: number;
 }
 
@@ -196,7 +196,7 @@ class Absences {
     this.#env = env;
   }
 
-  /** From now on only these count. False when they are those that did before. */
+  /** Replaces the set of tracked names. Returns false if the set is unchanged. */
   reserve(names: readonly string[]): boolean {
     const isSame = names.length === this.#known.size && names.every((name) => this.#known.has(name));
     for (const name of this.#known.keys()) if (!names.includes(name)) this.#known.delete(name);
@@ -205,7 +205,7 @@ class Absences {
     return !isSame;
   }
 
-  /** A dial has failed for that reason, or (null) the node is connected. */
+  /** Records why a connection attempt failed, or null if the node has connected. */
   onTried(name: string, reason: string | null): void {
     const known = this.#known.get(name);
     if (known === undefined) return;
@@ -213,7 +213,7 @@ class Absences {
     if (reason === null || reason === 'bad_cookie') known.refusedAtMs = -Infinity;
   }
 
-  /** A connection under that name, whoever made it, has ended with that code. */
+  /** Records the error code of an incoming or outgoing connection under that name. */
   onError(name: string, code: string): void {
     const known = this.#known.get(name);
     if (known === undefined) return;

@@ -1,11 +1,4 @@
-/**
- * The entry point of a node's worker threads. It joins the node and runs until the thread is told to stop.
- *
- * Programs that are bundled need it when code of theirs runs on other threads: `threadEntry: import.meta.url` for
- * `LocalNode.start`, and in the same file `export default createThreadEntry()`, with what only the main thread does
- * behind `isMainThread`. It may as well be a module of its own, built as an entry beside the program; functions in
- * `modules` are found by the names given there.
- */
+/** The entry point of a node's worker threads. It joins the node and runs until the thread is asked to stop. */
 import { once } from 'node:events';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { realEnv } from '../env.ts';
@@ -42,20 +35,25 @@ import { startNetwork, type StartedNetwork } from './start-network.ts';
 import { processList, statsOf } from './thread-stats.ts';
 import { registerTsx } from './tsx.ts';
 
+/** Options for `createThreadEntry`. */
 export interface ThreadEntryOptions {
-  /** Modules that processes can be started from by name: module name -> exported name -> function. */
+  /** The functions that `spawn` and `offload` can find by module name on worker threads. Default: none. */
   readonly modules?: ModuleTable;
 }
 
-/** To take part in the node, or to run one offloaded call. */
+/** The task of a worker thread: to join the node, or to run one offloaded call. */
 export type EntryTask = ThreadTask | OffloadTask;
 
 /**
- * What a thread's module exports as its default.
+ * Creates the default export of a custom entry module for worker threads. A bundled application needs it to run its own
+ * code on other threads, because its modules cannot be imported by URL.
  *
  * ```ts
  * export default createThreadEntry({ modules: { jobs: { render: () => 'done' } } });
  * ```
+ *
+ * Pass the URL of that module as the node's `threadEntry` option. It can be a separate bundle entry, or the
+ * application's main file if the code for the main thread is guarded by `isMainThread`.
  */
 export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (task: EntryTask) => Promise<unknown> {
   return inRightCopy<EntryTask, unknown>((task) => {
@@ -89,9 +87,10 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
   const { scheduler } = thread;
   setDefaultScheduler(scheduler);
   aroundExit(thread.mesh.flush);
-  // its ports close only when the workers that it has started are gone
+  // Announce the exit, because this thread's ports close only after the workers that it started have ended.
   aroundExit(() => void nodeControl.exits().catch(() => undefined));
-  // Nothing that others send comes in before; control does, since comlink drops what comes when nothing is exposed.
+  // Messages are accepted only after the preload. The control API is exposed at once, because comlink drops calls that
+  // arrive earlier.
   const unloaded = preload(task.preload).then((failed) => {
     for (const [other, port] of task.ports) thread.mesh.attach(other, port);
     return failed;
@@ -109,7 +108,7 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
   return ENDED_IN_ORDER;
 }
 
-/** What kept one of them from being loaded, or null. */
+/** Loads the modules in order. Resolves to the first error, or to null. */
 async function preload(urls: readonly string[]): Promise<PlainError | null> {
   for (const url of urls) {
     try {
@@ -124,9 +123,12 @@ async function preload(urls: readonly string[]): Promise<PlainError | null> {
   return null;
 }
 
-/** How long an isolated thread waits for its process. */
+/** How long an isolated thread waits for its first process. */
 const UNUSED_MS = 30_000;
-/** For what is left of its last process, as a `finally`; as long as a supervisor gives a worker. */
+/**
+ * How long leftover code of the last process, such as a `finally` block, may run. It equals the default shutdown
+ * timeout of a supervised worker.
+ */
 const AFTER_END_MS = 5000;
 
 function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void {
@@ -138,10 +140,10 @@ function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void 
   const unused = realEnv.setTimer(UNUSED_MS, () => isLeft() && stopped.abort(), true);
   scheduler.onLessWork = (last) => {
     if (!scheduler.spawner.wasAsked || !isEmpty()) return;
-    // A message that came with its end may have set its code going, and no kill reaches that any more.
+    // A message that arrived just before the exit may have resumed the process's code, which no `kill` can reach now.
     if (last?.isCutShort === true) scheduler.outside.enforceKill(last.pid, Infinity, AFTER_END_MS);
     unused.cancel();
-    // What the last process sent as it ended leaves first.
+    // Yield first, so that the exit signals of the last process are sent.
     realEnv.yieldTurn(() => isLeft() && stopped.abort());
   };
 }
@@ -160,7 +162,7 @@ function createControl(
     isLoaded ? work() : unloaded.then(work);
   return {
     ready: () => unloaded,
-    // after the ports that this thread began with, some of which may be those of threads that have ended since
+    // Attach after the initial ports, some of which may belong to threads that have since been replaced.
     attach: (other, port, table) => whenLoaded(() => thread.attach(other, port, table)),
     threadLost: (other, reason) => whenLoaded(() => thread.threadLost(other, decodeOwn(reason))),
     processes: () => encodeTerm(processList(scheduler)),
@@ -189,12 +191,12 @@ type Emit = (event: string, ...args: unknown[]) => boolean;
 const duties: (() => void)[] = [];
 const guards: WeakSet<Emit> = new WeakSet();
 
-/** For this thread, from now on: a listener that throws would leave it half ended, with timers but without I/O. */
+/** Catches errors from this thread's exit listeners. Such an error would leave the thread with timers but no I/O. */
 function guardExit(): void {
   let { emit } = process as { emit: Emit };
   if (guards.has(emit)) return;
   emit = guarded(emit);
-  // signal-exit puts one there that calls whichever it found when it was loaded
+  // signal-exit replaces `process.emit` with a wrapper around the version that it saw when it was loaded.
   Object.defineProperty(process, 'emit', {
     configurable: true,
     get: () => emit,
@@ -215,7 +217,7 @@ function guarded(emit: Emit): Emit {
         stderrLogger(),
         logLine(RUNTIME_LOG, '', { code: 'exit_listener_failed', detail: describeValue(error) }),
       );
-      return true; // the exit is the cause of the end
+      return true; // The exit, not this error, is why the thread ends.
     } finally {
       for (const duty of duties) duty();
     }
@@ -224,7 +226,7 @@ function guarded(emit: Emit): Emit {
   return guard;
 }
 
-/** Before the listeners, as one may hang, and again after them, as they may have sent something. */
+/** Runs a hook before the exit listeners, which may hang, and again after them, as they may have sent messages. */
 function aroundExit(duty: () => void): void {
   duties.push(duty);
 }
@@ -233,15 +235,15 @@ function aroundExit(duty: () => void): void {
 // error, and the OS process exits if the main thread cannot read the copy (deep nesting, circular causes).
 
 const FIELDS = ['name', 'message', 'stack', 'code', 'cause', 'errors'] as const;
-/** Of the causes of an error, and the `errors` of those that have several. */
+/** The maximum number of nested errors that are kept from `cause` and `errors`. */
 const WITHIN_MAX = 16;
 
-/** For this thread, from now on. Handlers and monitors of the program still get the error itself. */
+/** Installs the conversion for this thread. The application's handlers still receive the original error. */
 function flattenUncaught(): void {
   process.off('uncaughtExceptionMonitor', onUncaught).on('uncaughtExceptionMonitor', onUncaught);
 }
 
-/** Node calls the handlers next, by `emit`. Only there it is seen that one of them throws, as to pass the error on. */
+/** Wraps the `emit` call that Node.js makes next, because only there can a handler that rethrows be detected. */
 function onUncaught(): void {
   if (process.hasUncaughtExceptionCaptureCallback()) return;
   const emitter = process as { emit: (event: string, ...args: unknown[]) => boolean };
@@ -260,13 +262,13 @@ function onUncaught(): void {
 }
 
 function endWith(thrown: unknown): never {
-  // each is called once, also when one of them exits
+  // Call each exit listener only once, even if one of them calls `process.exit`.
   process.prependListener('exit', () => process.removeAllListeners('exit'));
   process.exitCode = 1;
   try {
-    process.emit('exit', 1); // which Node leaves out when a handler throws
+    process.emit('exit', 1); // Node.js skips this event when a handler throws.
   } catch {
-    // the first error is the cause
+    // The original error is the one to report.
   }
   throw Object(thrown) === thrown ? flatten(thrown) : thrown;
 }
@@ -285,7 +287,7 @@ function flatten(thrown: unknown, seen: Set<unknown> = new Set()): Error {
       else if (field === 'errors' && Array.isArray(value))
         Object.assign(flat, { errors: value.slice(0, WITHIN_MAX).map(within) });
     } catch {
-      // a getter of the program
+      // A getter of the thrown object failed, so the field is skipped.
     }
   }
   return flat;

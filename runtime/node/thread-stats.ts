@@ -14,7 +14,7 @@ export function statsOf({ scheduler, network }: NodeThread): ThreadStats {
     processes: scheduler.processCount,
     mailboxMax,
     exits: scheduler.exits,
-    // process.memoryUsage() would need a file handle
+    // `process.memoryUsage()` would need a file descriptor.
     heapUsedBytes: getHeapStatistics().used_heap_size,
     busyMs: busyMs(),
     loopDelayMs: takeLoopDelay(),

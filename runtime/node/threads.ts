@@ -45,43 +45,37 @@ interface ThreadsOptions {
   readonly placement: Placement;
   readonly resolveFrom: string;
   readonly preload: readonly string[];
-  /** The module that runs in each worker thread. */
+  /** The URL of the module that each worker thread runs. */
   readonly entry: string;
-  /** Most that the heap of each may grow to. */
+  /** The heap limit of each worker thread. */
   readonly memoryLimitMb: number | undefined;
-  /** A thread that does not get to its event loop for so long is reported. */
+  /** How long a thread may block its event loop before it is reported. */
   readonly longScheduleMs: number;
   readonly control: NodeControl;
   onLost(thread: number, reason: unknown, error: unknown): void;
-  /** The thread is there again, with none of its former processes. */
+  /** Called when the replacement of a lost thread is ready. The former processes are not restarted. */
   onReplaced(thread: number): Promise<void>;
   onLongSchedule(found: LongSchedule, pid: Pid | undefined): void;
 }
 
-/**
- * How long the other threads have to tell their processes of a loss, or to learn of a new thread, before things go on
- * all the same.
- */
+/** How long to wait for other threads to acknowledge a control call, such as a lost or new thread. */
 const PATIENCE_MS = 2000;
-/** A thread may have a million processes to list. */
+/** Listing processes has a longer timeout, because a thread may have a million of them. */
 const LIST_MS = 15_000;
-/** Nothing ends a thread for which the system has not finished a call, as on a disk that hangs. */
+/** How long to wait for threads to end. A thread that is blocked in a system call cannot be terminated. */
 const END_MS = 10_000;
-/** How long a process that was sent `kill` has to end by itself, before its thread is terminated. */
+/** How long an isolated process has to act on `kill` before its thread is terminated. */
 const KILL_GRACE_MS = 50;
-/**
- * How long a thread whose process was killed has to get to its event loop, before it counts as stuck in what is left of
- * it.
- */
+/** How long the leftover code of a killed process may block its thread before the thread is terminated. */
 const KILLED_STUCK_MS = 500;
-/** Before a thread that could not be started is tried again. */
+/** The delay before a failed thread start is retried. */
 const AGAIN_MS = 1000;
-/** Threads beat this often within the time after which they count as stuck. */
+/** The number of heartbeats that a thread sends within `longScheduleMs`. */
 const BEATS_PER_THRESHOLD = 2;
-/** Whatever is to be reported: probes and stops go by the beats too. */
+/** The longest heartbeat interval. Health probes and shutdown use heartbeats too, whatever `longScheduleMs` is. */
 const BEAT_MS_MAX = 250;
 
-/** For threads that were told to end. Gives up on them after a while, and the log of that node says so. */
+/** Waits for threads that were asked to end. On timeout, it logs `thread_stuck` and returns. */
 export async function awaitThreadEnd(node: string, ended: Promise<unknown>): Promise<void> {
   if (await isDoneWithin(realEnv, ended, END_MS)) return;
   reportOnNode(node, { code: 'thread_stuck', timeoutMs: END_MS });
@@ -94,7 +88,7 @@ export class Threads {
   readonly #vitals: SharedArrayBuffer = createVitals(THREADS_MAX);
   readonly #unheard = new Int32Array(new SharedArrayBuffer(4));
   readonly #pool: ThreadPool;
-  /** Of isolated processes, each with one thread. */
+  /** The pools of isolated processes. Each has one thread. */
   readonly #pools = new Map<number, ThreadPool>();
   readonly #freeNumbers: number[] = [];
   readonly #controls = new Map<number, Remote<ThreadControl>>();
@@ -103,7 +97,7 @@ export class Threads {
   readonly #beatMs: number;
   #watcher: ThreadWatcher | null = null;
   #own: NodeThread | null = null;
-  /** Those that were to replace a lost one, and are not ready. */
+  /** The replacement threads that are not ready yet. */
   readonly #unready = new Set<number>();
   #stopping = false;
 
@@ -119,12 +113,12 @@ export class Threads {
     });
   }
 
-  /** What the calling thread shares with the others. */
+  /** The shared memory of the node's threads. */
   get shared(): { tables: readonly SharedArrayBuffer[]; names: SharedArrayBuffer; vitals: SharedArrayBuffer } {
     return { tables: this.#tables, names: this.#names, vitals: this.#vitals };
   }
 
-  /** Starts all threads; `own` is the calling thread's part of the node. */
+  /** Starts all worker threads. `own` is the `NodeThread` of the calling thread. */
   async start(own: NodeThread): Promise<void> {
     this.#own = own;
     this.#watcher = new ThreadWatcher({
@@ -139,7 +133,7 @@ export class Threads {
     await Promise.all(threads.map((thread) => this.#launchWorker(thread)));
   }
 
-  /** A call to a worker thread. Rejects with `thread_ended` when the thread ends first. */
+  /** Calls a worker thread. Rejects with `thread_ended` if the thread ends first. */
   call<T>(thread: number, call: (control: Remote<ThreadControl>) => Promise<T>): Promise<T> {
     const control = this.#controls.get(thread);
     const pool = this.#poolOf(thread);
@@ -162,7 +156,7 @@ export class Threads {
     return [...own, ...others.flatMap((bytes) => decodeOwn(bytes) as ProcessInfo[])];
   }
 
-  /** One that ends meanwhile, or is stuck, has nothing to say. */
+  /** Calls all worker threads. Threads that are blocked, end or time out are omitted from the result. */
   async #askAll<T>(ask: (control: Remote<ThreadControl>) => Promise<T>, patienceMs: number): Promise<T[]> {
     const going = [...this.#controls.keys()].filter((thread) => !this.#isStuck(thread));
     const told = going.map((): T[] => []);
@@ -185,7 +179,7 @@ export class Threads {
     const threads = [...this.#controls.keys()];
     for (const thread of threads) this.#poolOf(thread).expectEnd(thread);
     const stopped = threads.map((thread) => this.call(thread, (control) => control.stop()));
-    // One that is stuck does not answer; destroying the pools ends it.
+    // A blocked thread does not reply. Destroying the pools terminates it.
     await this.#withPatience(Promise.allSettled(stopped));
     this.#own?.mesh.close();
     const destroyed = [this.#pool, ...this.#pools.values()].map((pool) => pool.destroy());
@@ -196,7 +190,7 @@ export class Threads {
 
   // Isolated processes
 
-  /** A thread for one process; resolves to its number when all others can reach it. */
+  /** Starts a thread for an isolated process, and resolves to its number once the other threads can reach it. */
   async isolate(memoryLimitMb: number | undefined): Promise<number> {
     if (this.#stopping) throw runtimeError('node_stopping', {});
     const thread = this.#freeNumbers.pop() ?? this.#tables.length;
@@ -226,8 +220,8 @@ export class Threads {
     };
     env.setTimer(Math.min(withinMs, KILL_GRACE_MS), () => {
       if (own.isAlive(pid)) return kill();
-      // A message that came with the kill may have set its code going: then the thread says nothing any more, not even
-      // that it ended.
+      // A message that arrived just before the kill may have resumed the process's code. If that code blocks the
+      // thread, the thread cannot even report the exit.
       const stuck = env.setTimer(stuckMs, kill, true);
       void own.processInfo(pid).then(() => stuck.cancel());
     });
@@ -240,15 +234,16 @@ export class Threads {
     await this.#withPatience(told);
     this.#pools.delete(thread);
     await pool.destroy();
-    // A thread that has not heard of the loss may still take the number for the former thread's.
+    // Reuse the number only after every thread knows of the loss. Otherwise one could mistake the new thread for the
+    // old.
     void told.then(() => this.#freeNumbers.push(thread));
     if (!orderly) this.#report(thread, reason, error);
   }
 
-  /** Its processes cannot say what has ended them, and nobody else may watch them. */
+  /** Logs the loss of a thread, because its processes cannot report it and may have no links or monitors. */
   #report(thread: number, reason: unknown, error: unknown): void {
     if (isTagged(reason, THREAD_EXIT, 2)) {
-      // of an exit, and of a full heap, the stack is that of who was told
+      // After an exit or a full heap, the error is created on this thread, so its stack is useless.
       const isThrown = error instanceof Error && !/^worker (exited|terminated)/i.test(messageOf(error));
       const detail = isThrown && typeof error.stack === 'string' ? error.stack : String(reason[1]);
       reportOnNode(this.#options.nodeName.name, { code: 'thread_ended', thread, detail });
@@ -260,7 +255,7 @@ export class Threads {
     return this.#pools.get(thread) ?? this.#pool;
   }
 
-  /** Which process keeps a thread from its event loop, as far as can be told. */
+  /** Returns the process that blocks a thread, if it can be determined. */
   #runningOn({ thread, ended }: LongSchedule): Pid | undefined {
     const table = this.#tables[thread];
     const count = table === undefined || ended ? undefined : findRunning(table);
@@ -273,7 +268,7 @@ export class Threads {
     return readyInTime(thread, this.#launch(thread, this.#pool), this.#options, () => this.kill(thread));
   }
 
-  /** Resolves when the thread takes part and all others know it. */
+  /** Resolves when the thread is ready and the other threads have attached it or timed out. */
   async #launch(thread: number, pool: ThreadPool, isolated = false): Promise<void> {
     const { nodeName, creation, systemThread, implicitSelf, count, placement, resolveFrom, preload, atomsMax } =
       this.#options;
@@ -330,7 +325,7 @@ export class Threads {
     this.#watcher?.add(thread);
   }
 
-  /** Resolves when every link and monitor to the thread's processes has fired. */
+  /** Notifies all threads of a lost thread. Resolves when every link and monitor to its processes has fired. */
   #tellLoss(thread: number, reason: unknown): Promise<unknown> {
     this.#ioAccess.get(thread)?.revoke();
     this.#watcher?.remove(thread);
@@ -344,7 +339,7 @@ export class Threads {
     return Promise.allSettled([...told, this.#own?.threadLost(thread, reason)]);
   }
 
-  /** True when it settled in time. */
+  /** Resolves to true if `work` settles within the timeout. */
   #withPatience(work: Promise<unknown>, patienceMs: number = PATIENCE_MS): Promise<boolean> {
     return isDoneWithin(this.#own?.scheduler.env ?? realEnv, work, patienceMs);
   }
@@ -361,16 +356,16 @@ export class Threads {
     } catch (failed) {
       const node = this.#options.nodeName.name;
       if (!this.#stopping) reportOnNode(node, { code: 'thread_restart_failed', thread, detail: String(failed) });
-      return this.kill(thread); // its loss leads here again
+      return this.kill(thread); // The loss of the thread calls this method again.
     }
     this.#unready.delete(thread);
     await this.#options.onReplaced(thread);
   }
 }
 
-/** How long a thread has to get ready. It has its modules to load, on a busy machine. */
+/** The start timeout of a thread. It allows for loading modules on a busy machine. */
 const START_MS = 30_000;
-/** When a thread that is not ready yet is warned of. */
+/** The time after which a slow start is logged. */
 const SLOW_START_MS = 10_000;
 
 interface Loaded {
@@ -379,7 +374,7 @@ interface Loaded {
   readonly preload: readonly string[];
 }
 
-/** Ends a thread that does not get ready: whoever waits for it hears why. */
+/** Terminates a thread that is not ready in time, and rejects with an error that lists the modules it had to load. */
 async function readyInTime(
   thread: number,
   launched: Promise<void>,

@@ -1,19 +1,19 @@
 /**
- * tsx compiles TypeScript as it is loaded. Worker threads are started with the options of the program, but where Node
- * has no hooks that threads share (before `module.registerHooks`) tsx is at work in the main thread only; in the others
- * it is asked to by its own interface.
+ * Registers tsx, the TypeScript loader, in worker threads. Workers inherit the application's command-line options, but
+ * on Node.js versions without `module.registerHooks`, tsx activates only on the main thread. Other threads must call
+ * its API.
  */
 import module from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
 import { resolvePackage } from './resolve-package.ts';
 
-/** `tsx`, or where tsx itself tells Node to find it, in front of its interface. */
+/** Matches the directory in the loader URL that the `tsx` command passes to Node.js. */
 const LOADER = /^(?:file:.*\/tsx\/dist\/)(?=loader\.mjs$|esm\/index\.mjs$)/;
 
 let registered: Promise<void> | null = null;
 
-/** Resolves when this thread loads what the main thread does, once per thread. Rejects with what tsx rejects with. */
+/** Registers tsx once per thread, if the application uses it. Rejects if tsx fails to load. */
 export function registerTsx(): Promise<void> {
   registered ??= register();
   return registered;
@@ -28,7 +28,7 @@ async function register(): Promise<void> {
   tsx.register();
 }
 
-/** URL of the interface of the tsx that these options of Node name; null when they name none. */
+/** Returns the URL of tsx's API if these Node.js options load tsx, or null. */
 function findTsx(options: readonly string[]): string | null {
   for (const option of options) {
     const value = option.replace(/^--(import|loader|experimental-loader)=/, '');

@@ -1,6 +1,7 @@
 /**
- * Who owns the worker threads: piscina, which comes with the first node. It starts threads from files of its own; a
- * program that was bundled into one file has none, and there each task gets a new thread from the code that is within.
+ * Creates worker threads. Normally piscina manages them, and it is imported when the first node starts. Piscina starts
+ * threads from its own files, which a bundled application lacks. There, each task gets a new thread that runs inlined
+ * code.
  */
 import { once } from 'node:events';
 import {
@@ -17,12 +18,10 @@ import type { OpenWorkers, Workers, WorkersOptions } from '../thread/pool.ts';
 import { bundled } from './bundled.ts';
 import { assertFreeHandles } from './file-descriptors.ts';
 
-/** Says to each thread, in every copy of this library there, that a node has started it. */
+/** The `workerData` that marks a thread as started by a node. Every copy of the library can read it. */
 const OF_NODE = { isOfQuorate: true } as const;
 
-/**
- * @throws `badarg` in a thread of a node: a module of the program was loaded there, and would start everything again
- */
+/** @throws `badarg` in a node's worker thread, where an application module would otherwise start a second node */
 export function assertOwnThread(): void {
   if ((workerData as Partial<typeof OF_NODE> | null)?.isOfQuorate !== true) return;
   throw runtimeError('start_in_worker', {});
@@ -34,7 +33,7 @@ export async function loadWorkers(): Promise<OpenWorkers> {
     const code = await bundled.loadThreadCode();
     return (options) => new BundledWorkers(code.default, options);
   }
-  // The package's URLs are such where it has no files (test/tooling/bundle.ts).
+  // Modules have `quorate:` URLs when the package is bundled (see test/tooling/bundle.ts).
   if (import.meta.url.startsWith('quorate:')) {
     throw runtimeError('bundled_without_threads', {});
   }
@@ -52,10 +51,10 @@ export async function loadWorkers(): Promise<OpenWorkers> {
       workerData: OF_NODE,
       ...limitHeap(memoryLimitMb),
     });
-    // it would replace a thread that ends, even while it is destroyed, and nobody would end that one
+    // Otherwise piscina replaces a thread that ends, even during `destroy`, and the replacement would never be stopped.
     piscina.options.minThreads = 0;
     const waiting = new Set<(error: unknown) => void>();
-    // a thread that could not start has no task to fail, and those in the queue would wait for ever
+    // A thread that fails to start has no task to reject, so the queued tasks would wait forever.
     piscina.on('error', (error: unknown) => {
       if (piscina.threads.length > 0) return;
       for (const reject of waiting) reject(error);
@@ -75,11 +74,11 @@ export async function loadWorkers(): Promise<OpenWorkers> {
   };
 }
 
-/** What bundled-entry.ts gets. */
+/** The `workerData` of bundled-entry.ts. */
 export interface BundledTask {
   readonly entry: string;
   readonly task: unknown;
-  /** Where the result goes. */
+  /** The port for the result. */
   readonly answer: MessagePort;
 }
 

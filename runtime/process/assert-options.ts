@@ -1,6 +1,6 @@
 /**
- * Options and destinations that programs give, checked before anything is done: what is wrong is `badarg` at the
- * caller, and nothing has happened.
+ * Validates options and destinations before an operation starts. An invalid argument throws `badarg` in the caller, and
+ * the operation has no effect.
  */
 import { runtimeError } from '../errors.ts';
 import { invalidArgument, invalidType } from '../invalid-argument.ts';
@@ -11,22 +11,22 @@ import { isTuple } from '../term/tuple.ts';
 import type { DemonitorOptions, ReceiveOrOptions, SendOptions, SpawnOptions, WithMonitor } from './self.ts';
 import { assertMonitorOptions, isNameless, invalidTarget, DESTINATIONS } from './targets.ts';
 
-/** A record, so that the compiler misses an option that is not listed. */
+/** The names of all valid options. It is a record so that the compiler reports an option that is missing from it. */
 export type OptionNames = Readonly<Record<string, true>>;
 
-/** Not a list or a binary, which would have a field for each of millions of elements. */
+/** True for an object that is not an array or a binary. Those could have a field for each of millions of elements. */
 export function hasFields(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
 }
 
-/** @throws `badarg` unless it is an object (undefined stands for none) */
+/** @throws `badarg` unless `options` is an object or undefined */
 export function assertOptions(options: unknown, what: string): void {
   if (options === undefined || hasFields(options)) return;
   throw invalidType(what, 'options', 'an object', options);
 }
 
 /**
- * Refuses options that there are not: a misspelt one would be passed over, and its default taken, without a word.
+ * Rejects unknown options. Otherwise a misspelled option would silently fall back to its default.
  *
  * @throws `badarg`
  */
@@ -34,7 +34,7 @@ export function assertKnown(options: object | undefined, names: OptionNames, wha
   assertOptions(options, what);
   for (const name in options) {
     if (names[name] === true) continue;
-    // The port and the host stand inside of `listen`.
+    // A common mistake is to pass `port` or `host` at the top level instead of inside `listen`.
     const isPlace = Object.hasOwn(names, 'listen') && (name === 'port' || name === 'host');
     throw runtimeError(isPlace ? 'misplaced_option' : 'unknown_option', {
       operation: what,
@@ -44,12 +44,12 @@ export function assertKnown(options: object | undefined, names: OptionNames, wha
   }
 }
 
-/** For who spreads them over defaults: what is undefined was not given. */
+/** Removes undefined fields, so that they do not override defaults in an object spread. */
 export function definedOf<T extends object>(options: T): T {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as T;
 }
 
-/** @throws `badarg` unless each of these is true, false or not there */
+/** @throws `badarg` unless each named option is a boolean or undefined */
 export function assertFlags(options: object | undefined, names: readonly string[], what: string): void {
   assertOptions(options, what);
   for (const name of names) {
@@ -93,24 +93,24 @@ export function assertSendOptions(options: object): void {
   assertFlags(options, SEND_FLAGS, 'send');
 }
 
-/** `options` is what `receive` got where its options stand: a match that is no function lands here too. */
+/** Validates the options of `receive`. A predicate that is not a function also arrives here as `options`. */
 export function assertReceiveOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     throw invalidType('receive', 'arguments', 'a predicate function and options such as { timeoutMs: 100 }', options);
   }
-  // said here again, since this is on the way of every message
+  // The names are compared inline because this runs for every message.
   for (const name in options)
     if (name !== 'timeoutMs' && name !== 'otherwise') assertKnown(options, RECEIVE, 'receive');
   assertTimeout(options, 'receive');
 }
 
-/** @throws `badarg` */
+/** @throws `badarg` unless `timeoutMs` is undefined or a number >= 0 */
 export function assertTimeout({ timeoutMs }: { readonly timeoutMs?: unknown }, what: string): void {
   if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return;
   throw invalidArgument(what, 'timeoutMs', 'a number >= 0', timeoutMs);
 }
 
-/** For what is sent later: a destination that is none would be found out when nobody can be told any more. */
+/** Validates the destination of a delayed send in advance, because the timer has no caller to throw to. */
 export function assertDestination(to: unknown, what: string): void {
   if (isPid(to) || isRef(to) || isAtom(to) || typeof to === 'string') return;
   const isName = isTuple(to) && to.length === 2 && (isAtom(to[0]) || isNameless(to[0]));

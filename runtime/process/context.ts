@@ -1,7 +1,9 @@
 /**
- * Finding the calling process without being handed its `self`: one AsyncLocalStorage, entered once per process when it
- * starts. Nothing on the path of a message touches it. On Node 20 the first use of it slows every await of the thread;
- * a node or a process started with `implicitSelf: false` never turns it on.
+ * Tracks the current process in an AsyncLocalStorage, so that code can find it without being passed `self`. The storage
+ * is entered once, when a process starts, and message delivery never uses it.
+ *
+ * On Node.js 20, the first use of AsyncLocalStorage slows down every await on the thread. A node or a process that is
+ * started with `implicitSelf: false` does not use it.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import type { Self } from './self.ts';
@@ -12,18 +14,18 @@ export function runAs<T>(self: Self, fn: (self: Self) => T): T {
   return storage.run(self, fn, self);
 }
 
-/** The context in which this module was loaded: nobody's request. */
+/** The async context in which this module was loaded. It belongs to no request. */
 const nobody = new AsyncResource('quorate');
 
 /**
- * Runs `fn` where nothing is seen of what the present code keeps in an AsyncLocalStorage: a process outlives the
- * request that started it, and would keep all of that alive.
+ * Runs `fn` without the caller's AsyncLocalStorage values. A process outlives the request that started it, and would
+ * otherwise keep those values from being garbage collected.
  */
 export function runOutside(fn: () => void): void {
   nobody.runInAsyncScope(fn);
 }
 
-/** For a process that its caller waits for: `fn` finds there what the present code has in an AsyncLocalStorage. */
+/** Wraps a process function so that it sees the caller's AsyncLocalStorage values. Use it when the caller awaits it. */
 export function keepContext<T>(fn: (self: Self) => T): (self: Self) => T {
   const caller = new AsyncResource('quorate.run');
   return (self) => {
@@ -32,12 +34,11 @@ export function keepContext<T>(fn: (self: Self) => T): (self: Self) => T {
   };
 }
 
-/** The process whose code runs now, if it was started with `implicitSelf`. */
+/** Returns the current process, or undefined outside a process and in a process with `implicitSelf: false`. */
 export function currentSelf(): Self | undefined {
   return storage.getStore();
 }
 
-/** Whether a process's function goes on after it has returned. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }

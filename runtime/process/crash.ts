@@ -1,4 +1,4 @@
-/** What is a crash, and its report. Made only when somebody listens. */
+/** Classifies exit reasons and publishes crash reports. A report is built only if the channel has subscribers. */
 import { crashChannel, type CrashReport } from '../channels.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isTagged } from '../term/tuple.ts';
@@ -6,24 +6,24 @@ import { isCrash, readable, stackLines } from './exit.ts';
 import type { Pid } from '../term/pid.ts';
 import type { ProcessInfo } from './self.ts';
 
-/** What a behaviour tells about the process that it runs in. */
+/** The information that a behavior, such as `GenServer`, provides about the process that it runs in. */
 export interface ServerFace {
-  /** The class. */
+  /** The name of the server's class. */
   readonly name: string;
-  /** Tells the process from others of its class, if it has no registered name. */
+  /** Distinguishes the process from others of its class if it has no registered name. */
   readonly label?: string;
   readonly kind: 'server' | 'supervisor';
-  /** Who started it with a link; else itself. */
+  /** The process that started this one with a link, or the process itself if there is no such link. */
   readonly parent: Pid;
-  /** Of a supervisor, with those that it starts or ends just now. */
+  /** The children of a supervisor, including those that are starting or stopping. */
   readonly children: readonly Pid[];
   readonly state: unknown;
   readonly lastMessage?: unknown;
   /** The asynchronous callback that is handling `lastMessage`, or null. */
   readonly pendingCallback?: Promise<void> | null;
-  /** It ends by its own doing with a reason that was not meant. */
+  /** True if the server is stopping itself with an abnormal reason. */
   readonly isFailing?: boolean;
-  /** Called however it ends, while it has its links. */
+  /** Called on every kind of exit, while the links of the process still exist. */
   beforeEnd?: () => void;
 }
 
@@ -34,7 +34,7 @@ interface Crashed {
 
 const MESSAGES_SHOWN_MAX = 10;
 
-/** `normal`, `shutdown` and `{shutdown, _}` are ends that were meant. */
+/** True for the reasons of an intended exit: `normal`, `shutdown` and `{shutdown, _}`. */
 export function isCleanExit(reason: unknown): boolean {
   return reason === Exit.normal || reason === Exit.shutdown || isTagged(reason, Exit.shutdown, 2);
 }
@@ -46,7 +46,7 @@ export function kindOfExit(reason: unknown): ExitKind {
   return isCleanExit(reason) ? 'clean' : 'crashed';
 }
 
-/** Of a process that failed with that reason. */
+/** Publishes a crash report if the process threw an uncaught error or its server is failing. */
 export function reportCrash(process: Crashed, thread: number, given: unknown, reason: unknown): void {
   if (!crashChannel.hasSubscribers) return;
   const thrown = readable(given);

@@ -1,4 +1,4 @@
-/** What each kind of signal that arrives from another thread or node does here. */
+/** Passes each signal that arrives from another thread or node to its handler on this thread. */
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Places } from './scheduler-interfaces.ts';
@@ -62,7 +62,7 @@ export function dispatchSignal(scheduler: Dispatcher, signal: Signal): void {
   }
 }
 
-/** The same for a signal that came over the connection of that other node, whatever pids it names. */
+/** Dispatches a signal that arrived on the connection to `node`. The pids in the signal may belong to any node. */
 export function dispatchForeign(scheduler: Dispatcher, signal: Signal, node: Atom): void {
   if (signal.kind === 'spawnRequest') scheduler.spawner.onForeignRequest(signal);
   else if (signal.kind === 'spawnReply') scheduler.spawner.onReply(signal, node);

@@ -1,7 +1,8 @@
 /**
- * The rules of exit signals and links, as functions over plain state: what a process does with a signal. They are those
- * of Erlang/OTP 25 (reference manual, "Processes": "Links" and "Error handling"), and for links between threads and
- * nodes the unlink-id protocol of the distribution ("Protocol for unlink between nodes").
+ * The rules for exit signals and links, as functions over plain state.
+ *
+ * Source: the Erlang/OTP 25 Reference Manual, "Processes" ("Links" and "Error Handling"). Links between threads and
+ * nodes follow the link protocol of the distribution, which acknowledges each unlink by its ID.
  */
 import { Exit } from '../term/exit-reason.ts';
 import type { Pid } from '../term/pid.ts';
@@ -14,8 +15,8 @@ const IGNORE: ExitEffect = { kind: 'ignore' };
 const MESSAGE: ExitEffect = { kind: 'message' };
 
 /**
- * `exit(Pid, Reason)` arrived. `kill` cannot be trapped and shows to others as `killed`;
- * `normal` is ignored unless trapped, except from the process itself.
+ * The effect of `exit(Pid, Reason)`. `kill` cannot be trapped, and other processes see it as `killed`. `normal` is
+ * ignored unless the receiver traps exits or sent the signal to itself.
  */
 export function effectOfExit(reason: unknown, trapping: boolean, fromSelf: boolean): ExitEffect {
   if (reason === Exit.kill) return { kind: 'terminate', reason: Exit.killed };
@@ -24,21 +25,21 @@ export function effectOfExit(reason: unknown, trapping: boolean, fromSelf: boole
   return { kind: 'terminate', reason };
 }
 
-/** A linked process ended. Here `kill` is a reason like any other. */
+/** The effect of the exit of a linked process. The reason `kill` has no special meaning here. */
 export function effectOfLinkExit(reason: unknown, trapping: boolean): ExitEffect {
   if (trapping) return MESSAGE;
   if (reason === Exit.normal) return IGNORE;
   return { kind: 'terminate', reason };
 }
 
-/** One side of a link. Inactive: this side has unlinked and waits for the acknowledgement of `unlinkId`. */
+/** One side of a link. An inactive side has unlinked and is waiting for the acknowledgment of `unlinkId`. */
 export interface Link {
   readonly pid: Pid;
   active: boolean;
   unlinkId: bigint | null;
 }
 
-/** This side links. `send`: whether a LINK signal has to go out. */
+/** Applies a local `link` call. `send` is true if a LINK signal must be sent. */
 export function stepLink(link: Link | undefined, pid: Pid): { readonly link: Link; readonly send: boolean } {
   if (link === undefined) return { link: { pid, active: true, unlinkId: null }, send: true };
   const send = !link.active;
@@ -47,12 +48,12 @@ export function stepLink(link: Link | undefined, pid: Pid): { readonly link: Lin
   return { link, send };
 }
 
-/** A LINK signal came: it creates the link, or is ignored if there is any state, even inactive. */
+/** Applies an incoming LINK signal. The signal is ignored if the link exists, even if it is inactive. */
 export function stepLinkIn(link: Link | undefined, pid: Pid): Link {
   return link ?? { pid, active: true, unlinkId: null };
 }
 
-/** This side unlinks. False: there was nothing to unlink, and nothing goes out. */
+/** Applies a local `unlink` call. Returns false if there is no active link, in which case no signal is sent. */
 export function stepUnlink(link: Link | undefined, unlinkId: bigint): boolean {
   if (link === undefined || !link.active) return false;
   link.active = false;
@@ -60,7 +61,7 @@ export function stepUnlink(link: Link | undefined, unlinkId: bigint): boolean {
   return true;
 }
 
-/** An acknowledgement came. True: the link's state can be dropped. */
+/** Returns true if the acknowledgment of `unlinkId` allows the link to be removed. */
 export function isUnlinkDone(link: Link | undefined, unlinkId: bigint): boolean {
   return link !== undefined && !link.active && link.unlinkId === unlinkId;
 }

@@ -1,7 +1,10 @@
 /**
- * How a process ends from inside: `exit(reason)` and `error(reason)` throw, and what leaves its function becomes the
- * exit reason, as on the BEAM: a return is `normal`, an exit its reason, an error `{Reason, Stack}`, any other thrown
- * value `{{nocatch, V}, Stack}`.
+ * Converts the outcome of a process function into an exit reason, as the BEAM does:
+ *
+ * - A return becomes `normal`.
+ * - `exit(reason)` becomes that reason.
+ * - A thrown error becomes `{Error, Stack}`.
+ * - Any other thrown value becomes `{{nocatch, Value}, Stack}`.
  */
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -17,12 +20,15 @@ const JS = nameAtom('js');
 const CALL = nameAtom('call');
 const FUNCTION = nameAtom('function');
 
-/** Only errors know where they were thrown. */
+/** A placeholder stack frame for thrown values that are not errors and therefore have no stack. */
 const SOMEWHERE = tuple(JS, CALL, 0, []);
 
 /**
- * What `exit(reason)` throws. Let it pass, or rethrow it, to end the process. One that is made by hand keeps its reason
- * as it is: `Exit.normal` is orderly there, `'normal'` is not.
+ * The error that `exit(reason)` throws. The process exits with `reason` when the error leaves the process function, so
+ * a `catch` block should rethrow it. Its `code` is `exit`.
+ *
+ * Unlike `exit`, the constructor does not convert strings to atoms: `Exit.normal` is a normal exit, but `'normal'` is
+ * not.
  */
 export class ProcessExit extends Error {
   readonly code: string = 'exit';
@@ -33,13 +39,13 @@ export class ProcessExit extends Error {
     this.#reason = reason;
   }
 
-  /** The exit reason, a term. No field: who prints the error sees its message and cause. */
+  /** The exit reason. It is a getter so that printing the error shows only the message and the cause. */
   get reason(): unknown {
     return this.#reason;
   }
 }
 
-/** What `error(reason)` throws: ends the process with `{Reason, Stack}`. */
+/** An error that ends the process with `{Reason, Stack}`, like Erlang's `error/1`. */
 export class ProcessError extends Error {
   readonly code = 'error';
   readonly reason: unknown;
@@ -50,14 +56,14 @@ export class ProcessError extends Error {
   }
 }
 
-/** Thrown by every call on the `self` of a process that has ended. */
+/** Creates the `noproc` error that the methods of `self` throw after the process has exited. */
 export function createDeadError(what: string): QuorateError {
   return runtimeError('caller_exited', { operation: what });
 }
 
 /**
- * What was thrown, or an error that describes it where it cannot be read: its getters may throw, its message be no
- * text.
+ * Returns the thrown value, unless it is an error whose getters throw or whose name, message or stack is not a string.
+ * Such an error is replaced by a new error that describes it.
  */
 export function readable(thrown: unknown): unknown {
   try {
@@ -65,12 +71,12 @@ export function readable(thrown: unknown): unknown {
     const { name, message, stack = '' } = thrown as { name: unknown; message: unknown; stack?: unknown };
     if ([name, message, stack].every((text) => typeof text === 'string')) return thrown;
   } catch {
-    // described below
+    // A getter threw, so the value is replaced below.
   }
   return new Error(describeTerm(thrown));
 }
 
-/** The exit reason of a process whose function threw `given`. Always a term that can be sent. */
+/** Returns the exit reason of a process whose function threw `given`. The reason can always be sent. */
 export function reasonOf(given: unknown): unknown {
   const thrown = readable(given);
   if (thrown instanceof ProcessExit) return sendable(thrown.reason, (reason) => reason);
@@ -79,12 +85,12 @@ export function reasonOf(given: unknown): unknown {
   return sendable(thrown, (value) => tuple2(tuple2(NOCATCH, value), [SOMEWHERE]));
 }
 
-/** True when the reason came from an uncaught error and not from an exit: what a crash report is for. */
+/** True for an uncaught error, as opposed to a call of `exit`. */
 export function isCrash(thrown: unknown): boolean {
   return !(thrown instanceof ProcessExit);
 }
 
-/** What can be sent by itself may be too deep inside of something. */
+/** Copies the value together with its wrapper, because the wrapper can push it over the nesting limit. */
 function sendable(value: unknown, wrap: (value: unknown) => unknown): unknown {
   try {
     return copyTerm(wrap(value));
@@ -93,7 +99,7 @@ function sendable(value: unknown, wrap: (value: unknown) => unknown): unknown {
   }
 }
 
-/** An error is worth more than what hangs on it. */
+/** Keeps an error and its code, but drops the cause and the other attached fields, which may not be sendable. */
 function withoutCause(error: Error): unknown {
   try {
     const { code } = error as { readonly code?: unknown };
@@ -107,11 +113,11 @@ function withoutCause(error: Error): unknown {
 const FRAMES_MAX = 8;
 const FRAME = /^at (?:(.*?) \()?(.*?):(\d+):\d+\)?$/;
 
-/** A stack may have anything of a peer in it, and `FRAME` costs the square of a line. */
+/** These limits exist because a stack can contain text from a peer, and `FRAME` is quadratic in the line length. */
 const STACK_CHARACTERS_MAX = 20_000;
 const LINE_CHARACTERS_MAX = 500;
 
-/** Those that say where it was thrown. */
+/** Returns the `at ...` lines of an error's stack. */
 export function stackLines({ stack = '', message }: Error): string[] {
   const at = stack.slice(0, LINE_CHARACTERS_MAX).indexOf(message.slice(0, 100));
   const start = at >= 0 && stack.startsWith(message, at) ? at + message.length : 0;
@@ -119,7 +125,7 @@ export function stackLines({ stack = '', message }: Error): string[] {
   return lines.map((line) => line.trim().slice(0, LINE_CHARACTERS_MAX)).filter((line) => line.startsWith('at '));
 }
 
-/** `[{js, call, 0, [{function, F}, {file, File}, {line, Line}]}, ...]`, the shape of a stack trace of the BEAM. */
+/** Formats a stack as the BEAM does: `[{js, call, 0, [{function, F}, {file, File}, {line, Line}]}, ...]`. */
 function stackOf(error: Error): unknown[] {
   const frames: unknown[] = [];
   for (const line of stackLines(error)) {

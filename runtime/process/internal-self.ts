@@ -18,7 +18,7 @@ export interface InnerSelf extends Self {
   readonly alive: boolean;
   readonly isCutShort: boolean;
   readonly trapping: boolean;
-  /** Those that were made since `noteLinks(true)`, and stand. */
+  /** The links that were created since `noteLinks(true)` and are still active. */
   readonly notedLinks: readonly Pid[];
   noteLinks(isOn: boolean): void;
   readonly server: ServerFace | null;
@@ -26,15 +26,15 @@ export interface InnerSelf extends Self {
   isInternal: boolean;
   onRemoteMessage: ((message: unknown) => void) | null;
   duty: Duty | null;
-  /** Whom its messages are from, which decides their order: itself, or whom it stands in for. */
+  /** The pid that this process sends as, which determines message order. It is its own pid unless `duty` is a pid. */
   readonly sender: Pid;
   readonly monitors: RefTable<HeldMonitor> | null;
-  /** As in `processInfo`, which costs as much as the mailbox and the links are long. */
+  /** A cheaper alternative to `processInfo`, whose cost grows with the mailbox and the links. */
   readonly registeredName: Atom | undefined;
-  /** Ends the process with that reason, whatever it does, and whether it traps exits or not. */
+  /** Ends the process with `reason` immediately, even if it traps exits. */
   end(reason: unknown): void;
   takeNext<T>(match: Matcher<T>): T | null;
-  /** What comes from now on is behind it. */
+  /** Marks the current end of the mailbox. Later messages are queued after the mark. */
   readonly mailLast: MailMark;
   expectReply(): MailMark;
   receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null>;
@@ -45,7 +45,7 @@ export interface InnerSelf extends Self {
   takeAll<T>(match: Matcher<T>, after: MailMark): T[];
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T>;
   monitorForCall(target: Pid): Ref;
-  /** What came along with the message that it received last (tracing.ts). */
+  /** The trace context of the last received message (see tracing.ts). */
   readonly context: unknown;
   sendMade(to: Pid | Ref, message: readonly unknown[], context?: unknown): void;
 }
@@ -54,15 +54,16 @@ export function innerOf(self: Self): InnerSelf {
   return self as InnerSelf;
 }
 
-/** What was sent to `pid` leaves the thread now: what the process does next may take long. */
+/** Flushes the signals that are buffered for `pid`, because the caller may be about to block the thread. */
 export function hurryTo(self: Self, pid: Pid): void {
   const { scheduler } = innerOf(self);
   if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
 }
 
 /**
- * For what needs no message, and may be done in a loop: at once, or when the turn is used up in the next one. Who is
- * killed meanwhile does not go on, as after a call.
+ * Runs `fn` now, or in the next event loop turn if this turn's budget is used up. This keeps a loop of operations that
+ * need no message from starving I/O. If the process is killed in the meantime, the promise never settles, as with a
+ * call.
  */
 export function givingWay<T>(self: Self, fn: () => T | Promise<T>): T | Promise<T> {
   const inner = innerOf(self);
@@ -73,7 +74,10 @@ export function givingWay<T>(self: Self, fn: () => T | Promise<T>): T | Promise<
   ).then(fn);
 }
 
-/** Before a behaviour calls the application: JavaScript goes on in a process that was ended, its callbacks do not. */
+/**
+ * Throws if the process has exited. Behaviors check this before they invoke a callback, because JavaScript code keeps
+ * running after its process has exited.
+ */
 export function assertAlive(self: Self): void {
   if (!innerOf(self).alive) throw new ProcessExit(Exit.killed);
 }

@@ -1,6 +1,6 @@
 /**
- * The messages that the runtime itself makes: `{'DOWN', Ref, process, Object, Reason}`, `{'EXIT', Pid, Reason}`,
- * `{nodedown, Node}`. They are tuples, and readable by name: `down.reason`.
+ * The messages that the runtime creates: `{'DOWN', Ref, process, Object, Reason}`, `{'EXIT', Pid, Reason}` and
+ * `{nodedown, Node}`. They are tuples, and the first two also have named fields, such as `down.reason`.
  */
 import type { Atom } from '../term/atom.ts';
 import { isAtom, nameAtom } from '../term/atom.ts';
@@ -11,7 +11,7 @@ import { isTagged, isTuple, Tuple, tuple2, type TupleOf } from '../term/tuple.ts
 import type { RemoteName, Self } from './self.ts';
 import { unwrapSelf } from './targets.ts';
 
-/** What servers are asked and told comes in tuples that begin so. */
+/** The tags of calls and casts to a server, as in OTP's `gen` module. */
 export const GEN_CALL: Atom = nameAtom('$gen_call');
 export const GEN_CAST: Atom = nameAtom('$gen_cast');
 /** The first element of a DOWN whose monitor has no `tag` of its own. */
@@ -21,25 +21,36 @@ const EXIT = nameAtom('EXIT');
 const PROCESS = nameAtom('process');
 const NODEDOWN = nameAtom('nodedown');
 
-/** `{Tag, Ref, process, Object, Reason}`: a monitored process ended, or could not be reached. */
+/**
+ * The message that a monitor delivers when its process exits or becomes unreachable. It is the tuple
+ * `{'DOWN', Ref, process, Object, Reason}` of Erlang's `monitor/2`. The monitor's `tag` option replaces the first
+ * element.
+ */
 export class Down extends Tuple {
+  /** The reference that `monitor` returned. */
   get ref(): Ref {
     return this[1] as Ref;
   }
-  /** What was asked for: the pid, or `{Name, Node}`. */
+  /** The monitored pid, or `{Name, Node}` if the process was monitored by name. */
   get object(): Pid | RemoteName {
     return this[3] as Pid | RemoteName;
   }
+  /** The exit reason. It is `noproc` if the process did not exist, and `noconnection` if its node is unreachable. */
   get reason(): unknown {
     return this[4];
   }
 }
 
-/** `{'EXIT', Pid, Reason}`: an exit signal that was trapped. */
+/**
+ * The message that a process receives instead of an exit signal while it traps exits. It is the tuple
+ * `{'EXIT', Pid, Reason}`, as in Erlang.
+ */
 export class ExitMessage extends Tuple {
+  /** The linked process that exited, or the process that called `exit(pid, reason)`. */
   get pid(): Pid {
     return this[1] as Pid;
   }
+  /** The reason of the exit signal. */
   get reason(): unknown {
     return this[2];
   }
@@ -68,7 +79,7 @@ export function createNodeDown(node: Atom): TupleOf<readonly [Atom, Atom]> {
 }
 
 /**
- * Matches the DOWN of that monitor, or of any.
+ * Returns a matcher for the `Down` message of the monitor `ref`, or of any monitor if `ref` is omitted.
  *
  * ```ts
  * const down = await self.receive(isDown(self.monitor(worker)));
@@ -82,8 +93,8 @@ export function isDown(ref?: Ref): (message: unknown) => message is Down {
 }
 
 /**
- * What `demonitor` with `flush` looks for: any tuple of the size of a DOWN with that reference, whatever its tag, as
- * OTP does.
+ * Matches the message that `demonitor` removes with `flush`. As in OTP, this is any 5-tuple whose second element is
+ * `ref`, whatever its tag.
  */
 export function isDownOf(ref: Ref): (message: unknown) => boolean {
   return onlyFor(
@@ -103,13 +114,14 @@ function onlyFor<M extends object>(ref: Ref | undefined, match: M): M {
   return match;
 }
 
-/** Is it known to match nothing that lacks this reference? */
+/** True if `match` is known to accept only messages that contain `ref`. */
 export function isOnlyFor(ref: Ref, match: object | null): boolean {
   return (match as Tagged | null)?.[ONLY_FOR] === ref;
 }
 
 /**
- * Matches the trapped exit of that process, or of any.
+ * Returns a matcher for the `ExitMessage` from `pid`, or from any process if `pid` is omitted. A process receives these
+ * messages only while it traps exits.
  *
  * ```ts
  * const { reason } = await self.receive(isExit(worker));
@@ -121,7 +133,8 @@ export function isExit(pid?: Pid | Self): (message: unknown) => message is ExitM
 }
 
 /**
- * Matches what `monitorNode` sends for that node, or for any: `{nodedown, Node}`, two atoms as in Erlang.
+ * Returns a matcher for the message that `monitorNode` delivers for `node`, or for any node if `node` is omitted. As in
+ * Erlang, the message is `{nodedown, Node}`, a tuple of two atoms.
  *
  * ```ts
  * await self.receive(isNodeDown('n2@127.0.0.1'));
@@ -132,23 +145,23 @@ export function isNodeDown(node?: string): (message: unknown) => message is Tupl
     isTagged(message, NODEDOWN, 2) && isAtom(message[1]) && (node === undefined || message[1].name === node);
 }
 
-/** `{'$gen_cast', Message}` */
+/** Matches `{'$gen_cast', Message}`. */
 export function isCast(message: unknown): message is Tuple {
   return message instanceof Tuple && message[0] === GEN_CAST && message.length === 2;
 }
 
-/** `{Pid, Tag}`: where an answer goes. */
+/** Matches `{Pid, Tag}`, the reply address of a call. */
 export function isFrom(value: unknown): value is TupleOf<readonly [Pid, unknown]> {
   return value instanceof Tuple && value.length === 2 && isPid(value[0]);
 }
 
-/** `{[alias | Ref], Reply}`, or the DOWN of that monitor. */
+/** Matches the reply `{[alias | Ref], Reply}`, or the DOWN message of the monitor `ref`. */
 export function isAnswerTo(ref: Ref, message: unknown): message is Tuple {
   const answered = answeredBy(message);
   return answered !== null && sameRef(answered, ref);
 }
 
-/** Of the request to which it would be the answer. */
+/** Returns the reference of the request that a reply or a DOWN message answers, or null for other messages. */
 export function answeredBy(message: unknown): Ref | null {
   if (!(message instanceof Tuple)) return null;
   const head = message[0];
@@ -156,7 +169,10 @@ export function answeredBy(message: unknown): Ref | null {
   return message.length === 5 && head === DOWN && isRef(message[1]) ? message[1] : null;
 }
 
-/** The alias that a caller waits at: the tag is `[alias | Ref]`, or a list that begins with that. Old OTP has none. */
+/**
+ * Extracts the caller's alias from the tag of a call. The tag is `[alias | Ref]` or a list that starts with it. Callers
+ * on old OTP versions have no alias.
+ */
 export function aliasOf(tag: unknown): Ref | undefined {
   const first: unknown = tag instanceof ImproperList ? tag.elements[0] : Array.isArray(tag) && !isTuple(tag) && tag[0];
   const pair = first === ALIAS ? tag : first;

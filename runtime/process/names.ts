@@ -8,11 +8,11 @@ import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 
 export interface NameTable {
-  /** False when the name is taken, or the process has one. */
+  /** Returns false if the name is taken or the process already has a name. */
   register(name: Atom, pid: Pid): boolean;
-  /** False when nobody has the name. */
+  /** Returns false if the name is not registered. */
   unregister(name: Atom): boolean;
-  /** Frees the name of a process that has ended, unless another one has taken it since. */
+  /** Frees the name of a process that has exited, unless another process has registered it since. */
   release(pid: Pid): void;
   whereis(name: Atom): Pid | undefined;
   nameOf(pid: Pid): Atom | undefined;

@@ -1,6 +1,6 @@
 /**
- * A process as the rules of links, monitors and aliases see it: its mailbox, and what they keep in it. Most processes
- * do without most of that.
+ * The state of a process: its mailbox, links, monitors and aliases. Most processes need few of these collections, so
+ * they are created on first use.
  */
 import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
@@ -12,27 +12,27 @@ import type { RefTable } from './ref-table.ts';
 import type { MonitorOptions, ProcessFunction, ProcessInfo, RemoteName, Self } from './self.ts';
 import type { Link } from './exit-rules.ts';
 
-/** The monitor of a request to a server. */
+/** The options for the monitor of a request to a server. The reply removes the monitor. */
 export const OF_REQUEST: MonitorOptions = { alias: 'replyDemonitor' };
 
 /** A monitor that the process holds. */
 export interface HeldMonitor {
   readonly ref: Ref;
-  /** Who is watched, and where; for a name that nobody had, null. */
+  /** The monitored process. Null for a name that is not registered or is on another node. */
   readonly target: Pid | null;
-  /** The node asked by name, when it is another one. */
+  /** The node of the name, if the target is a name on another node. */
   readonly node: Atom | null;
-  /** What the DOWN names: the pid or `{Name, Node}`. */
+  /** The `Object` element of the DOWN message: the pid or `{Name, Node}`. */
   readonly object: Pid | RemoteName;
   readonly tag: unknown;
   readonly hasTag: boolean;
   readonly isRequest: boolean;
   alias: MonitorOptions['alias'] | null;
-  /** Another monitor in the same bucket. */
+  /** The next monitor in the same bucket of the `RefTable`. */
   other: HeldMonitor | null;
 }
 
-/** Somebody who monitors the process. `name`: it was asked for by name, from another node. */
+/** A monitor that another process holds on this one. `name` is set if another node monitors it by name. */
 export interface Watcher {
   readonly ref: Ref;
   readonly from: Pid;
@@ -51,7 +51,7 @@ export class LocalCall {
   /** The neighbors in the list of the server's calls. */
   next: LocalCall | null = null;
   previous: LocalCall | null = null;
-  /** Another call in the same bucket. */
+  /** The next call in the same bucket of the `RefTable`. */
   other: LocalCall | null = null;
 
   constructor(ref: Ref, from: Pid, to: Pid, caller: ProcessState | null, server: ProcessState | null) {
@@ -71,8 +71,10 @@ export function callsTo(server: ProcessState): LocalCall[] {
 }
 
 /**
- * `servant`: it works for others of its thread, which lasts no longer for it. A pid: it does one thing in the place of
- * that sender, or of code that has no process.
+ * Marks a process that works for other code:
+ *
+ * - `servant`: the process serves the other processes of its thread, and does not keep an isolated thread alive.
+ * - A pid: the process performs one operation for that sender, which may be code outside any process.
  */
 export type Duty = 'servant' | Pid;
 
@@ -87,9 +89,9 @@ export abstract class ProcessState extends Receiver {
   /** Called when a message from another node arrives for the pid, even while the process is busy. */
   onRemoteMessage: ((message: unknown) => void) | null = null;
   duty: Duty | null = null;
-  /** Never held back by a connection that is over its mark. */
+  /** True if the process is exempt from backpressure (see `setAsyncDist`). */
   asyncDist = false;
-  /** Whether it may have a registered name, to be freed at its end. */
+  /** True if the process may have a registered name, which must be released when it exits. */
   named = false;
   links: SteadyMap<number | string, Link> | null = null;
   monitors: RefTable<HeldMonitor> | null = null;
@@ -98,23 +100,23 @@ export abstract class ProcessState extends Receiver {
   call: LocalCall | null = null;
   callers: LocalCall | null = null;
   aliases: Set<number> | null = null;
-  /** What `sendAfter` will send to it, by the count of the reference. */
+  /** The `sendAfter` timers that are addressed to this process, by the count of their references. */
   delayed: Set<number> | null = null;
-  /** Has, or had, a relation to a process elsewhere. */
+  /** True once the process has had a link or monitor to another thread or node. */
   tracked = false;
   /**
-   * What it began may never finish: it ended with another reason than `normal`, while it awaited a reply, or by a
-   * signal during a `receive`.
+   * True if the code of the process may have been left unfinished. This is the case if the process exited abnormally,
+   * exited while it awaited a reply, or was ended by a signal during a `receive`.
    */
   isCutShort = false;
-  /** Once it has ended: for the children whose spawn was still on its way. */
+  /** The exit reason. It is kept for linked children whose spawn was still in flight when the process exited. */
   exitReason: unknown = undefined;
   abort: AbortController | null = null;
-  /** Whether its code can find it with `self()`. */
+  /** True if the code of the process can find it with `self()`. */
   implicit = false;
-  /** What it is to people, if a behaviour runs in it. */
+  /** The description of the behavior that runs in the process, or null. */
   server: ServerFace | null = null;
-  /** Told when it has ended, after everybody else. */
+  /** Called when the process has exited, after its links and monitors have been notified. */
   onEnd: ((reason: unknown) => void) | null = null;
 
   constructor(scheduler: Turns, pid: Pid, count: number, start: ProcessFunction) {
@@ -123,7 +125,7 @@ export abstract class ProcessState extends Receiver {
     this.start = start;
   }
 
-  /** It is called after that from now on: its function, which keeps what it was started with, is not needed again. */
+  /** Also drops the start function, so that the arguments in its closure can be garbage collected. */
   becomeServer(server: ServerFace): void {
     this.server = server;
     this.start = begun;
@@ -150,5 +152,5 @@ export abstract class ProcessState extends Receiver {
   }
 }
 
-/** A whole process: what its own code sees, and what the rules do. */
+/** A process of this thread, with both its internal state and its public interface. */
 export type Resident = ProcessState & Self;

@@ -1,6 +1,6 @@
 /**
- * One process: a receiver with the state that the rules of links and monitors work on. What it does to others goes
- * through its scheduler. The fields are public to the folder only; programs see the `Self` interface.
+ * The implementation of `Self`. A process is a mailbox with link and monitor state, and it acts on other processes
+ * through its scheduler. Applications see only the `Self` interface.
  */
 import { givenReason } from '../term/exit-reason.ts';
 import { invalidType } from '../invalid-argument.ts';
@@ -35,7 +35,7 @@ import type {
 export class Process extends ProcessState implements InnerSelf {
   declare readonly scheduler: Scheduler;
 
-  /** A reply ends the monitor of its request also when it comes to the pid, as from a server written by hand. */
+  /** A reply removes the monitor of its request even if it is sent to the pid, as a hand-written server may do. */
   override deliver(message: unknown, context?: unknown): void {
     const ref = this.call === null && this.monitors === null ? null : answeredBy(message);
     if (ref !== null) {
@@ -46,7 +46,7 @@ export class Process extends ProcessState implements InnerSelf {
     super.deliver(message, context);
   }
 
-  // Self: thin, so that the hot ones inline
+  // The methods of `Self` are kept small so that V8 inlines them.
 
   get node(): string {
     return this.nodeAtom.name;
@@ -83,9 +83,7 @@ export class Process extends ProcessState implements InnerSelf {
     return this.duty === null || this.duty === 'servant' ? this.pid : this.duty;
   }
 
-  /**
-   * As `send`, for a tuple made for it of which only the last element may change later; see the scheduler. @internal
-   */
+  /** Like `send`, but copies only the last element of the tuple. See `Scheduler.sendEnvelope`. @internal */
   sendMade(to: Pid | Ref, message: readonly unknown[], context?: unknown): void {
     if (!this.alive) throw createDeadError('send');
     this.scheduler.sendMade(this.sender, to, message as unknown[], context);
@@ -303,7 +301,7 @@ export class Process extends ProcessState implements InnerSelf {
   }
 }
 
-/** The scheduler of a thread, with nothing outside of it yet. */
+/** Creates a scheduler that is not yet connected to other threads or nodes. */
 export function createScheduler(options: SchedulerOptions): Scheduler {
   return new Scheduler(options, (...args) => new Process(...args));
 }

@@ -44,10 +44,13 @@ function tryEncode(term: unknown, bytesMax: number): unknown {
   }
 }
 
-/** Processes whose callers take `noproc` for a request that never arrived, and send that to the next one. */
+/** Processes whose callers treat `noproc` as proof that a request never arrived, and resend it to a replacement. */
 export const revived: WeakSet<Pid> = new WeakSet();
 
-/** Such a one may end with `noproc` after it has acted, as by a link to one that is gone. */
+/**
+ * A process in `retriedOnNoproc` can exit with `noproc` after it has handled a request, for example by linking to a
+ * dead process. Its reason is wrapped so that callers do not resend the request.
+ */
 export function toldReason(process: ProcessState, reason: unknown): unknown {
   return reason === Exit.noproc && revived.has(process.pid) ? tuple2(reason, process.pid) : reason;
 }

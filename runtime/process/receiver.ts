@@ -17,7 +17,7 @@ import type { Outside } from './remote-delivery.ts';
 import type { Matcher, Predicate, ReceiveOptions, ReceiveOrOptions } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
-/** Whose turns the receivers of a thread share. */
+/** The part of the scheduler that a mailbox uses. All mailboxes of a thread share one delivery budget per turn. */
 export interface Turns {
   readonly timers: TimerQueue;
   readonly outside: Pick<Outside, 'drained'>;
@@ -31,7 +31,7 @@ interface Mail {
   next: Mail | null;
 }
 
-/** A place in a mailbox: behind the mail that was the last at some time. */
+/** A position in a mailbox: the message that was last when the mark was taken, or null for the start. */
 export type MailMark = Mail | null;
 
 interface AnyReceiveOptions {
@@ -46,12 +46,16 @@ const capture = (resolve: (value: unknown) => void): void => {
   captured = resolve;
 };
 
-/** What a wait resolves with to make `receive` reject. Promises that are adopted reject their adopter. */
+/** A pending `receive` keeps only its resolve function. Resolving it with this rejected promise makes it reject. */
 function rejection(error: QuorateError): Promise<never> {
   return Promise.reject(error);
 }
 
-/** A promise and a function count as true, and would take any message. @throws `badarg` */
+/**
+ * Applies a predicate to a message.
+ *
+ * @throws `badarg` if the predicate returns a promise or a function, which are truthy and would match every message
+ */
 function matches(match: Predicate, message: unknown): boolean {
   const answer: unknown = match(message);
   if (typeof answer === 'boolean') return answer;
@@ -63,10 +67,10 @@ export abstract class Receiver {
   readonly scheduler: Turns;
   readonly pid: Pid;
   alive = true;
-  /** Nodes that hold it back. */
+  /** The nodes whose connections apply backpressure to this process. */
   heldBy: Set<Atom> | null = null;
 
-  /** What came along with the message that it received last; undefined: nothing, or it received none. */
+  /** The trace context of the last received message, if it had one. */
   context: unknown = undefined;
 
   mailFirst: Mail | null = null;
@@ -76,15 +80,17 @@ export abstract class Receiver {
   #wake: ((value: unknown) => void) | null = null;
   #match: Predicate | null = null;
   #deadline: Timer | null = null;
-  /** What is waited for is not this mail nor one before it: they were refused, or are older than the question. */
+  /** The search for a match resumes after this message. Earlier ones were rejected or are older than the request. */
   #seen: Mail | null = null;
-  /** In the next turn's queue, with messages that nobody has looked at yet. */
+  /** True while the mailbox has unexamined messages and is queued for the next turn. */
   #resuming = false;
   /** Fast path: set while the only wait is for a reply. A second wait moves it to `PendingReplies`. */
   #replyTo: readonly Ref[] | null = null;
-  /** Null while nothing is waited for there. */
+  /** Null unless the process awaits replies concurrently. */
   #replies: PendingReplies | null = null;
-  /** Its latest monitor, and the last mail that is older: the search for its DOWN begins there, as on the BEAM. */
+  /**
+   * The latest monitor, and the last message that predates it. As on the BEAM, the search for its DOWN starts there.
+   */
   #latest: { readonly ref: Ref; mark: MailMark } | null = null;
 
   constructor(scheduler: Turns, pid: Pid) {
@@ -92,7 +98,7 @@ export abstract class Receiver {
     this.pid = pid;
   }
 
-  /** A message arrived. It must be the receiver's own: copied, decoded or immutable. */
+  /** Delivers a message. The message must be a copy or immutable, so that the sender cannot change it. */
   deliver(message: unknown, context?: unknown): void {
     if (this.#replies?.takes(message) === true) return;
     const wake = this.#wake;
@@ -119,7 +125,7 @@ export abstract class Receiver {
     this.mailCount += 1;
   }
 
-  /** Its turn is over: what is in its mailbox is looked at in the next one. @internal */
+  /** Postpones examining the mailbox until the next turn. @internal */
   resumeLater(): void {
     if (this.#resuming) return;
     this.#resuming = true;
@@ -139,7 +145,7 @@ export abstract class Receiver {
     }
   }
 
-  /** Looks at the mailbox again, when its turn has come. */
+  /** Examines the mailbox for the pending `receive`. The scheduler calls this in the next turn. */
   resume(): void {
     this.#resuming = false;
     const wake = this.#wake;
@@ -157,7 +163,7 @@ export abstract class Receiver {
     wake(message);
   }
 
-  /** Before its DOWN can come. @internal */
+  /** Marks the mailbox for a new monitor. It must be called before the DOWN message can arrive. @internal */
   noteMonitor(ref: Ref): void {
     this.#latest = this.mailLast === null ? null : { ref, mark: this.mailLast };
   }
@@ -172,7 +178,7 @@ export abstract class Receiver {
       if (mail.next === null) this.mailLast = before;
       if (mail === this.#seen) this.#seen = before;
       if (mail === this.#latest?.mark) this.#latest.mark = before;
-      // A taken mail that has grown old would keep all that came after it from being collected early.
+      // Otherwise a removed entry in V8's old generation would keep all later entries alive in minor collections.
       mail.next = null;
       this.mailCount -= 1;
       this.context = mail.context;
@@ -198,13 +204,15 @@ export abstract class Receiver {
     return this.#replies !== null || (this.#wake !== null && this.#replyTo !== null);
   }
 
-  /** The very first message if it is such a one and the process may go on, without a promise; else null. @internal */
+  /**
+   * Takes the first message synchronously if it matches and the process may run now. Otherwise returns null. @internal
+   */
   takeNext<T>(match: Matcher<T>): T | null {
     if (this.mailFirst === null || this.#wake !== null || this.heldBy !== null || this.#resuming) return null;
     return match(this.mailFirst.message) && this.scheduler.spendTurn() ? (this.#take(null, null) as T) : null;
   }
 
-  /** The first that matches leaves the mailbox; null when there is none. @internal */
+  /** Removes and returns the first matching message, or returns null. @internal */
   takeFirst<T>(match: Matcher<T> | Predicate, after: MailMark = null): T | null {
     this.#makeWay();
     const message = this.#take(match, this.#stillThere(after));
@@ -212,18 +220,19 @@ export abstract class Receiver {
   }
 
   /**
-   * Before something is asked: its reply comes behind the mark, and a receive beside looks at no mail in this turn, so
-   * that who asks gets to wait for the reply first. @internal
+   * Call this before sending a request. It returns the mark after which the reply will be queued. It also pauses a
+   * concurrent `receive` for this turn, so that the requester can start waiting before that `receive` takes the reply.
+   * @internal
    */
   expectReply(): MailMark {
-    if (this.#resuming) this.#makeWay(); // an earlier reply that is about to be taken is no mark
+    if (this.#resuming) this.#makeWay(); // An earlier reply that is about to be removed cannot serve as the mark.
     if (this.#wake !== null) this.resumeLater();
     return this.mailLast;
   }
 
   /**
-   * As `receive(match, { timeoutMs, otherwise: null })` for a reply that has one of `refs`, also beside another receive
-   * (receiver.ts); what came before the mark costs nothing. @internal
+   * Like `receive(match, { timeoutMs, otherwise: null })` for a reply that contains one of `refs`. It may run
+   * concurrently with another `receive`, and it skips the messages before `mark`. @internal
    */
   receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null> {
     if (this.waiting || this.heldBy !== null)
@@ -233,12 +242,12 @@ export abstract class Receiver {
     return promise;
   }
 
-  /** Gives `goesOn` the replies that come from now on, until it says no or the time is up. @internal */
+  /** Passes each later reply to `wantsMore`, until that returns false or the timeout expires. @internal */
   receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown> {
     return this.#receiveConcurrently({ refs, match, goesOn }, timeoutMs, this.mailLast);
   }
 
-  /** For all who wait for just that reply; it is no mail. @internal */
+  /** Passes a reply to every caller that waits for it. The reply is never queued in the mailbox. @internal */
   offer(reply: unknown): void {
     this.#makeWay();
     this.#replies?.takes(reply);
@@ -257,10 +266,10 @@ export abstract class Receiver {
     if (reply !== NOTHING) return wait.wake(reply);
     const replies = (this.#replies ??= new PendingReplies(this.scheduler.timers, () => {
       if (this.#replies?.isEmpty === true) this.#replies = null;
-      this.expectReply(); // who is woken tidies up before the receive looks
+      this.expectReply(); // Let the woken caller clean up before a concurrent `receive` examines the mailbox.
     }));
     replies.add(wait);
-    // The timeout begins when it goes on.
+    // The timeout starts only after backpressure has ended.
     if (this.heldBy === null) replies.limit(wait, timeoutMs);
     else void this.released().then(() => replies.limit(wait, timeoutMs));
   }
@@ -274,7 +283,7 @@ export abstract class Receiver {
     this.#waitForReply(wait, leftMs, this.#seen);
   }
 
-  /** All behind the mark that match leave the mailbox, in one pass. @internal */
+  /** Removes and returns all matching messages after the mark, in one pass. @internal */
   takeAll<T>(match: Matcher<T>, after: MailMark): T[] {
     this.#makeWay();
     const taken: T[] = [];
@@ -287,12 +296,12 @@ export abstract class Receiver {
     }
   }
 
-  /** A mail that was taken leads nowhere: then all are looked at. */
+  /** Returns null, the start of the mailbox, if the marked message has been removed. */
   #stillThere(mark: MailMark): Mail | null {
     return mark?.next === null && mark !== this.mailLast ? null : mark;
   }
 
-  /** Nothing reaches it any more; what it waits for never comes. */
+  /** Discards all messages. Pending receives never settle. */
   close(): void {
     this.#settle();
     this.#replies?.close();
@@ -304,11 +313,11 @@ export abstract class Receiver {
     this.mailCount = 0;
   }
 
-  /** Resolves when no node holds the process back, and never when the process ends meanwhile. */
+  /** Resolves when no connection applies backpressure to the process. It never settles if the process exits first. */
   async released(): Promise<void> {
     const nodes = this.heldBy;
     if (nodes === null) return;
-    // A set is walked to its end, with what is added on the way.
+    // Iteration also visits the nodes that are added to the set while it waits.
     for (const node of nodes) await this.scheduler.outside.drained(node);
     if (this.heldBy === nodes) this.heldBy = null;
     if (!this.alive) await new Promise(() => undefined);
@@ -326,7 +335,7 @@ export abstract class Receiver {
     if (!this.alive) throw createDeadError('receive');
     this.#makeWay();
     if (this.#wake !== null) throw createBusyError(this.pid);
-    // The timeout begins when it goes on.
+    // The timeout starts only after backpressure has ended.
     if (this.heldBy !== null) return this.released().then(() => this.#receive(match, options, null));
     if (options !== undefined) assertReceiveOptions(options);
     this.#seen = after;
@@ -341,8 +350,8 @@ export abstract class Receiver {
   }
 
   /**
-   * As `receiveReply` for the answer to a request, with `read` applied to what it resolves to, in one promise instead
-   * of two: what `read` throws rejects. @internal
+   * Equivalent to `receiveReply(...).then(read)` for the reply to `ref`, but usually allocates one promise, not two.
+   * @internal
    */
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
     const isConcurrent = this.waiting;
@@ -393,13 +402,13 @@ function createBusyError(pid: Pid): QuorateError {
 }
 
 interface Wait {
-  /** What it waits for is a tuple that has one of these first, also as `[alias | Ref]`, or else second. */
+  /** The reply is a tuple with one of these references as its first or second element, or as `[alias | Ref]`. */
   readonly refs: readonly Ref[];
   /** Must not throw. */
   readonly match: Predicate;
-  /** For many replies: takes one, and says whether to wait for more. Must not throw. */
+  /** For several replies: consumes one reply and returns true to keep waiting. Must not throw. */
   readonly goesOn?: Predicate;
-  /** Gets null when the time is up. */
+  /** Called with the reply, or with null on timeout. */
   readonly wake: (reply: unknown) => void;
 }
 
@@ -434,7 +443,7 @@ class PendingReplies {
     this.#deadlines.set(wait, null);
   }
 
-  /** From now on; unless it is over. */
+  /** Starts the timeout of a wait, unless the wait has already finished. */
   limit(wait: Wait, timeoutMs: number): void {
     if (timeoutMs === Infinity || !this.#deadlines.has(wait)) return;
     this.#deadlines.set(
@@ -443,7 +452,7 @@ class PendingReplies {
     );
   }
 
-  /** Whether any of them has waited for it. */
+  /** Passes a message to the waits that match it. Returns false if there are none. */
   takes(message: unknown): boolean {
     const waits = this.#byRef.get(refIn(message)?.key ?? '');
     if (waits === undefined) return false;
@@ -452,7 +461,7 @@ class PendingReplies {
     return takers.length > 0;
   }
 
-  /** It is not used any more. */
+  /** Cancels all timeouts. The instance must not be used afterward. */
   close(): void {
     for (const deadline of this.#deadlines.values()) if (deadline !== null) this.#timers.drop(deadline);
     this.#deadlines.clear();

@@ -41,7 +41,10 @@ export class Relations {
   readonly #calls: LocalCalls;
   readonly #nodeWatchers = new NodeWatchers();
   readonly #remote: RemoteRelations;
-  /** By the reference, who is monitored by name from afar: the monitor follows the process when the name moves. */
+  /**
+   * The processes that other nodes monitor by name, keyed by reference. A monitor stays with its process even if the
+   * name is later registered to another process.
+   */
   readonly #byName = new Map<number | string, ProcessState>();
   #unlinkId = 0n;
 
@@ -65,7 +68,7 @@ export class Relations {
       return;
     }
     const place = scheduler.locate(pid);
-    // an exit message has to come from the thread of the dead, behind what that has sent
+    // If the caller traps exits, the EXIT message must come from the dead process's thread, after its earlier messages.
     const isRefused = place !== ELSEWHERE && !self.trapping && !scheduler.outside.isAlive(pid);
     if (place === scheduler.thread || place === GONE || isRefused) {
       if (!self.trapping) throw createNoProcError('link', pid);
@@ -125,7 +128,7 @@ export class Relations {
     if (self !== undefined) this.#breakLink(self, this.#scheduler.keyOf(from), from, reason);
   }
 
-  /** The other end of a link is gone: acts only while this side still holds it active. */
+  /** Handles the exit of a linked process. The exit has an effect only if this side of the link is active. */
   #breakLink(self: ProcessState, key: number | string, from: Pid, reason: unknown): void {
     const link = self.links?.get(key);
     self.links?.delete(key);
@@ -137,7 +140,7 @@ export class Relations {
 
   onExit(from: Pid, self: ProcessState, reason: unknown): void {
     const effect = effectOfExit(reason, self.trapping, from === self.pid);
-    // also with `normal`: it has not returned, so its receive is not one that was left over
+    // This applies to `normal` too: the function has not returned, so its pending `receive` is real work.
     if (effect.kind === 'terminate') self.isCutShort ||= self.waiting;
     if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
     else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
@@ -152,14 +155,14 @@ export class Relations {
     const asked = isPid(target) ? null : resolveTarget(scheduler, target);
     const ref = scheduler.makeRef();
     const pid = asked === null ? (target as Pid) : asked.pid;
-    // A process that monitors itself gets a reference and nothing else, no alias either.
+    // A process that monitors itself gets a reference, but no monitor and no alias.
     if (pid !== null && scheduler.find(pid) === self) return ref;
     const object = asked === null ? (target as Pid) : asked.object;
     this.#watch(self, this.#hold(self, ref, pid, asked === null ? null : asked.node, object, options));
     return ref;
   }
 
-  /** `monitor(target, OF_REQUEST)` for a call whose reply is waited for. @internal */
+  /** A faster equivalent of `monitor(target, REQUEST_MONITOR)` for a call whose reply the process awaits. @internal */
   monitorForCall(self: ProcessState, target: Pid): Ref {
     const scheduler = this.#scheduler;
     const server = scheduler.find(target) ?? null;
@@ -193,7 +196,7 @@ export class Relations {
     if (call !== undefined) this.#calls.remove(call);
   }
 
-  /** A monitor that was asked for together with the spawn of its target: elsewhere the target has it already. */
+  /** Records a monitor that was requested together with a spawn. A target on another thread or node has its side. */
   adoptMonitor(self: ProcessState, ref: Ref, pid: Pid, options: MonitorOptions): void {
     this.#hold(self, ref, pid, null, pid, options);
     const other = this.#scheduler.find(pid);
@@ -212,7 +215,7 @@ export class Relations {
     const { tag, alias = null } = options;
     const isRequest = options === OF_REQUEST;
     const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest, other: null };
-    if (!isRequest) self.noteMonitor(ref); // requests have marks of their own
+    if (!isRequest) self.noteMonitor(ref); // Requests take their own mailbox marks.
     if (options.alias !== undefined) this.#aliases.add(self, ref, options.alias);
     (self.monitors ??= new RefTable<HeldMonitor>(MONITOR_BITS_MIN)).add(held);
     return held;
@@ -265,7 +268,7 @@ export class Relations {
     return true;
   }
 
-  /** Ends a call of a process of this thread, and tells the server's thread if that is another one. */
+  /** Ends a call made by a process of this thread, and notifies the server's thread if it is a different one. */
   #cancelCall(call: LocalCall): void {
     this.#calls.remove(call);
     const { from, to, ref } = call;
@@ -327,7 +330,7 @@ export class Relations {
     if (self === undefined || held === undefined) return;
     self.monitors?.delete(held);
     if (held.alias !== null && held.alias !== 'explicitUnalias') this.#aliases.drop(self, this.#scheduler.countOf(ref));
-    // the very references that the process has: it may have kept them in a Map
+    // Use the original objects, because the process may have used them as keys of a Map.
     self.deliver(createDown(held.ref, held.object, reason, held.hasTag ? held.tag : DOWN));
   }
 
@@ -371,24 +374,27 @@ export class Relations {
     }
   }
 
-  /** The connection to a node ended, or could not be made: every link and monitor across it fires `noconnection`. */
+  /** Called when a connection closes or cannot be made. All links and monitors to the node fire with `noconnection`. */
   onNodeLost(node: Atom): void {
     this.#onLost(node, Exit.noconnection);
     this.#nodeWatchers.tell(node);
   }
 
-  /** A thread of this node ended: its processes did, with that reason. */
+  /** Called when a thread of this node has ended. All links and monitors to its processes fire with `reason`. */
   onThreadLost(thread: number, reason: unknown): void {
     this.#onLost(thread, reason);
   }
 
-  /** Nobody ends before all is cut: an end would tell those there of it, and so have the node dialled again. */
+  /**
+   * All relations are removed before any process is terminated. Otherwise an exit would send signals to the lost node,
+   * which would open a new connection to it.
+   */
   #onLost(place: number | Atom, reason: unknown): void {
     const doomed = [...this.#remote.take(place)].filter((self) => self.alive && this.#cut(self, place, reason));
     for (const self of doomed) this.#scheduler.terminate(self, copyTerm(reason));
   }
 
-  /** True when that is to end it. */
+  /** Removes the relations of a process to a lost thread or node. Returns true if the process must exit. */
   #cut(self: ProcessState, place: number | Atom, reason: unknown): boolean {
     for (const [key, watcher] of self.watchers ?? []) {
       if (this.#remote.isAt(watcher.from, place) && self.watchers?.delete(key) === true) this.#byName.delete(key);
@@ -410,9 +416,11 @@ export class Relations {
     return isDoomed;
   }
 
-  // The end of a process
+  // Process exit
 
-  /** Tells links and monitors that a process ended, and forgets what it held. Who has both gets the EXIT first. */
+  /**
+   * Notifies the links and monitors of an exited process. A process that has both receives the EXIT before the DOWN.
+   */
   onEnd(self: ProcessState, reason: unknown): void {
     const scheduler = this.#scheduler;
     if (self.aliases !== null) for (const count of self.aliases) this.#aliases.forget(count);
@@ -490,7 +498,7 @@ class Aliases {
     return true;
   }
 
-  /** Whose alias the reference is, if it still is one. */
+  /** Returns the alias for a reference, if it is still active. */
   find(ref: Ref): Alias | undefined {
     const found = this.#byCount.get(this.#refs.countOf(ref));
     return found === undefined || !sameRef(found.ref, ref) ? undefined : found;
@@ -498,7 +506,7 @@ class Aliases {
 
   add(self: ProcessState, ref: Ref, mode: AliasMode): void {
     this.#byCount.set(this.#refs.countOf(ref), { process: self, ref, mode });
-    // What ends with its monitor is found through the monitor: calls make one each.
+    // Aliases that end with their monitor are found through the monitor. This saves a set entry for every call.
     if (mode === 'explicitUnalias' || mode === 'reply') (self.aliases ??= new Set()).add(this.#refs.countOf(ref));
   }
 
@@ -507,7 +515,7 @@ class Aliases {
     self.aliases?.delete(count);
   }
 
-  /** Of a process that ends. */
+  /** Removes an alias of an exiting process. */
   forget(count: number): void {
     this.#byCount.delete(count);
   }
@@ -535,7 +543,7 @@ class LocalCalls {
     return this.#byRef.get(ref);
   }
 
-  /** Links to others are cut: what has grown old must not keep what is younger. */
+  /** Also clears the list pointers, so that a record in V8's old generation does not keep younger records alive. */
   remove(call: LocalCall): void {
     const { caller, server, next, previous } = call;
     this.#byRef.delete(call);
@@ -547,7 +555,7 @@ class LocalCalls {
   }
 }
 
-/** A thread's number, or a node. */
+/** A thread number or a node name. */
 type Place = number | Atom;
 
 /**
@@ -562,7 +570,7 @@ class RemoteRelations {
     this.#places = places;
   }
 
-  /** The process has a link or monitor to `pid`, or is linked to or monitored by it. */
+  /** Records that a link or monitor exists between the process and `pid`, in either direction. */
   add(self: ProcessState, pid: Pid): void {
     const place = this.#places.locate(pid);
     if (place === ELSEWHERE) this.addPlace(self, pid.nodeAtom);
@@ -579,7 +587,7 @@ class RemoteRelations {
     self.tracked = true;
   }
 
-  /** Those of a place that is lost; they are forgotten. */
+  /** Removes and returns the processes that are related to a lost thread or node. */
   take(place: Place): Iterable<ProcessState> {
     const related = this.#related.get(place) ?? [];
     this.#related.delete(place);
@@ -608,7 +616,7 @@ class NodeWatchers {
     else watchers.delete(process);
   }
 
-  /** The node is lost: tells everybody once for each time, and forgets them. */
+  /** Delivers one `nodedown` message for each monitor of a lost node, and removes the monitors. */
   tell(node: Atom): void {
     const watchers = this.#byNode.get(node);
     this.#byNode.delete(node);

@@ -11,78 +11,83 @@ import type { Signal } from '../term/signal.ts';
 import type { ProcessInfo } from './self.ts';
 
 export interface Outside {
-  /** Whether this thread has the connections of the node. */
+  /** True if this thread owns the node's connections. */
   readonly isSystemThread: boolean;
-  /** To another thread of this node. The signal's terms are encoded before this returns. @throws `not_sendable` */
+  /**
+   * Sends a signal to another thread of this node. The signal is encoded before this method returns.
+   *
+   * @throws `not_sendable`
+   */
   toThread(thread: number, signal: Signal): void;
   /**
-   * To another node, connecting to it first where needed. The signal is taken in any case; false: the connection is
-   * over its high-water mark.
+   * Sends a signal to another node, and connects first if necessary. The signal is always accepted. Returns false if
+   * the connection is over its high-water mark.
    *
    * @throws `not_sendable`
    */
   toNode(node: Atom, signal: Signal): boolean;
-  /** What was sent to a node, this one too, leaves the thread now and not at the end of the turn. */
+  /** Flushes the signals that are buffered for a node, which may be this one, before the end of the turn. */
   hurry(node: Atom): void;
   /** Whether a connection is over its high-water mark. */
   isBusy(node: Atom): boolean;
-  /** Resolves when a node's connection has room again, or there is none. */
+  /** Resolves when the connection to a node has drained or closed. */
   drained(node: Atom): Promise<void>;
   /** Whether a process of another thread of this node is alive now. */
   isAlive(pid: Pid): boolean;
-  /** Whether a process of this node is on the thread of an isolated one. */
+  /** Whether a process of this node runs on an isolated thread. */
   isIsolated(pid: Pid): boolean;
-  /** Of such a one that was sent `kill`: unless it has ended within that time, its thread is terminated. */
+  /** Terminates the thread of an isolated process that does not exit in time. See `ThreadHost.enforceKill`. */
   enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
   /**
-   * About a process of another thread, after everything that this thread has sent to it; undefined when it is not
-   * alive.
+   * Describes a process of another thread, after all earlier signals from this thread have reached it. Resolves to
+   * undefined if the process is not alive.
    */
   processInfo(pid: Pid): Promise<ProcessInfo | undefined>;
-  /** Tells the thread that has set a timer to cancel it. */
+  /** Asks the thread that owns a timer to cancel it. */
   cancelTimer(timer: Ref): void;
-  /** Makes sure there is a connection; if there is none and none can be made, `onNodeLost` follows. */
+  /** Connects to a node if necessary. If that fails, `onNodeLost` is called. */
   watchNode(node: Atom): void;
   /**
-   * From now on only nodes of our kind may use these names, and other names are free. Gives for those that could not be
-   * connected when that was last tried the reason, a code such as `refused` or `bad_cookie`. The reason
-   * `dials_with_bad_cookie` is of somebody who has not proved the name: it is good for words, and for no decision.
+   * Reserves these node names for quorate nodes, and releases all earlier reservations. Resolves to the names whose
+   * last connection attempt failed, each with a code such as `refused` or `bad_cookie`.
+   *
+   * The code `dials_with_bad_cookie` comes from an unauthenticated peer. Use it in messages, but never for a decision.
    */
   reserveNames(names: readonly Atom[]): Promise<Unreachable>;
-  /** Ends the connection to a node, after what this thread has sent to it; false when there was none. */
+  /** Closes the connection to a node after this thread's earlier signals. Resolves to false if there was none. */
   disconnect(node: Atom): Promise<boolean>;
-  /** As `LocalNode.setCookie`, but only until the system thread is replaced. */
+  /** Like `LocalNode.setCookie`, but the setting is lost when the system thread is replaced. */
   setCookie(node: Atom, cookie: string | null): Promise<void>;
-  /** Names of the nodes that are connected. */
+  /** The names of the connected nodes. */
   nodes(): readonly Atom[];
   /**
-   * Has `listener` called, in this thread, with each node that is or gets connected, until the function that this
-   * gives is called. Not with those that run no processes: a C node, as `erl_call`, takes any message for its answer.
+   * Calls `listener` on this thread for each node that is connected now or connects later. Returns a function that
+   * unsubscribes. C nodes such as `erl_call` are skipped, because they would mistake any message for their reply.
    */
   onNodeUp(listener: (node: Atom) => void): () => void;
   /**
-   * A thread of its own for one process.
+   * Starts a thread for an isolated process and resolves to its number.
    *
-   * @throws (rejects) `notsup` on a node of one thread, `system_limit`, `thread_ended`
+   * @throws (rejects) `notsup` on a node without worker threads, `system_limit`, `thread_ended`
    */
   isolate(memoryLimitMb: number | undefined): Promise<number>;
-  /** Why a spawn that the thread asked for will be refused, before the refusal. */
+  /** Sends the details of a failed spawn to the requesting thread, ahead of the reply, which carries only a code. */
   explainRefusal(thread: number, ref: Ref, error: PlainError): void;
-  /** Runs a function that is no process on a thread for such work. Its arguments and result are encoded terms. */
+  /** Runs a function on the offload thread pool. */
   offload(work: OffloadWork, signal: AbortSignal): Promise<unknown>;
 }
 
-/** Names of nodes, each with a reason. */
+/** Pairs of a node name and the reason why that node is not connected. */
 export type Unreachable = readonly (readonly [node: string, reason: string])[];
 
-/** A call of an exported function, its arguments encoded. */
+/** A call of an exported function, with encoded arguments. */
 export interface OffloadWork {
   readonly module: string;
   readonly exported: string;
   readonly args: Uint8Array;
 }
 
-/** A node of one thread that knows no other node: whatever leaves it is lost at once. */
+/** The `Outside` of a single thread without networking. Every other node is reported as lost right away. */
 export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () => void) => void): Outside {
   return {
     isSystemThread: true,
@@ -115,6 +120,8 @@ export function createNoThreadsError(what: string): QuorateError {
   return runtimeError('no_threads', { operation: what });
 }
 
-/** The location of a pid on another node (`ELSEWHERE`) or from an earlier incarnation of this node (`GONE`). */
+/**
+ * The location of a pid on another node (`OTHER_NODE`) or from an earlier incarnation of this node (`OLD_INCARNATION`).
+ */
 export const ELSEWHERE = -1;
 export const GONE = -2;

@@ -1,6 +1,4 @@
-/**
- * A process for one piece of work, as a promise: how code outside of any process does what only processes can.
- */
+/** Runs a function in a temporary process, so that code outside any process can receive, link and monitor. */
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { invalidType } from '../invalid-argument.ts';
 import { explainReason } from '../term/explain.ts';
@@ -11,9 +9,8 @@ import type { Scheduler } from './scheduler.ts';
 import type { Self, SpawnOptions } from './self.ts';
 
 /**
- * Runs `fn` in a process of its own and resolves to what it returns. Rejects with what it throws, or with `exited` (and
- * the reason) when the process ends without having returned: it exited, or others ended it. What the caller keeps in an
- * AsyncLocalStorage is there in `fn`, as in any function that is awaited.
+ * Runs `fn` in a new process and resolves to its result. Rejects with the error that `fn` throws, or with `exited` if
+ * the process exits before `fn` returns. `fn` sees the caller's AsyncLocalStorage values.
  */
 export function runProcess<T>(
   scheduler: Pick<Scheduler, 'spawn'>,
@@ -31,7 +28,7 @@ export function runProcess<T>(
         resolve(result);
       } catch (thrown) {
         settled = true;
-        // Errors that only behave as exits, such as that of a failed call, say more than their reason.
+        // Subclasses of ProcessExit, such as the error of a failed call, carry more than a reason and are kept.
         const isPlainExit = thrown instanceof ProcessExit && thrown.constructor === ProcessExit;
         reject(isPlainExit ? createExitedError(thrown.reason) : (thrown as Error));
       }

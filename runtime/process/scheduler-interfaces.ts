@@ -6,13 +6,13 @@ import type { Signal } from '../term/signal.ts';
 import type { ProcessState } from './process-state.ts';
 import type { Outside } from './remote-delivery.ts';
 
-/** The references of this thread. */
+/** Creates and numbers the references of this thread. */
 export interface Refs {
   makeRef(): Ref;
   countOf(ref: Ref): number;
 }
 
-/** Who lives on this thread, and where others do. */
+/** Finds the processes of this thread, and the thread or node of any other pid. */
 export interface Places {
   readonly thread: number;
   locate(pid: Pid): number;
@@ -20,11 +20,11 @@ export interface Places {
   whereis(name: Atom | string): Pid | undefined;
 }
 
-/** How signals leave this thread. */
+/** Sends signals to other threads and nodes. */
 export interface Ways {
   readonly nodeName: Atom;
   readonly outside: Outside;
-  /** @param place where `to` lives, if that is known already */
+  /** @param place the result of `locate(to)`, if the caller already has it */
   route(to: Pid, signal: Signal, place?: number): void;
   routeToNode(node: Atom, signal: Signal): void;
 }

@@ -3,6 +3,12 @@
  *
  * A process is an async function, so promises decide what runs when. The scheduler only delivers messages and yields to
  * the event loop after a fixed number of deliveries.
+ *
+ * Invariants:
+ *
+ * - Signals from one process to another arrive in the order in which they were sent.
+ * - A receiver gets its own copy of each message.
+ * - Each link and monitor fires at most once, and always fires when its process exits.
  */
 import type { Env } from '../env.ts';
 import { runtimeError } from '../errors.ts';
@@ -40,7 +46,7 @@ export interface SchedulerOptions {
   readonly thread?: number;
   readonly env: Env;
   readonly implicitSelf?: boolean;
-  /** Shared with the node's other threads; a single thread needs none. */
+  /** The process table that the node's other threads read. A node with one thread has none. */
   readonly sharedTable?: SharedArrayBuffer;
   readonly names?: NameTable;
   readonly modules?: ModuleTable;
@@ -51,7 +57,7 @@ type CreateProcess = (scheduler: Scheduler, pid: Pid, count: number, start: Proc
 
 const NO_OPTIONS: SpawnOptions = {};
 
-/** Hand-overs between two turns of the event loop. */
+/** The maximum number of deliveries and process starts in one turn of the event loop. */
 const TURN_MAX = 4000;
 
 export class Scheduler {
@@ -63,9 +69,9 @@ export class Scheduler {
   readonly names: NameTable;
   readonly relations: Relations;
   readonly spawner: Spawner;
-  /** What lies beyond this thread; set once, by whoever builds the node. */
+  /** The connection to other threads and nodes. `NodeThread` sets it once. */
   outside: Outside;
-  /** Told when a process has ended or a spawn is over; for a thread that lasts as long as its processes. */
+  /** Called when a process exits or a spawn finishes. An isolated thread uses it to detect that it is idle. */
   onLessWork: ((process?: ProcessState) => void) | null = null;
   readonly exits: Record<ExitKind, number> = { clean: 0, crashed: 0, killed: 0 };
   readonly #table: ProcessTable<Resident>;
@@ -100,13 +106,13 @@ export class Scheduler {
       (node) => this.relations.onNodeLost(node),
       (fn) => this.env.defer(fn),
     );
-    // A thread that replaces another must not repeat its references: start at a random place of the 53-bit counter's
-    // upper half.
+    // A replacement thread must not repeat the references of its predecessor, so the upper bits of the 53-bit counter
+    // start at a random value.
     this.#refBase = Math.floor(this.env.random() * 2 ** 20);
     this.#refWord2 = ((Math.floor(this.env.random() * 2 ** 22) << THREAD_BITS) | this.thread) >>> 0;
   }
 
-  // Places
+  // Locating processes
 
   get processCount(): number {
     return this.#table.size;
@@ -120,19 +126,19 @@ export class Scheduler {
     return node === this.nodeName && creation === this.creation;
   }
 
-  /** A thread of this node, `ELSEWHERE`, or `GONE`. */
+  /** Returns the number of a thread of this node, `OTHER_NODE` or `OLD_INCARNATION`. */
   locate(pid: Pid): number {
     if (pid.nodeAtom !== this.nodeName) return ELSEWHERE;
     return pid.creation === this.creation ? pidThread(pid) : GONE;
   }
 
-  /** The live process of this thread that a pid names. */
+  /** Returns the process for a pid, if it is alive and on this thread. */
   find(pid: Pid): Resident | undefined {
     if (pid.target !== null) return (pid.target as Resident).scheduler === this ? (pid.target as Resident) : undefined;
     return this.locate(pid) === this.thread ? this.#table.get(pidCount(pid)) : undefined;
   }
 
-  /** The very pid object of a process of this thread; others as they are. For the decoder. */
+  /** Returns the original pid object for a live process of this thread, so that decoded pids compare with `===`. */
   canonical(pid: Pid): Pid {
     return this.find(pid)?.pid ?? pid;
   }
@@ -152,8 +158,8 @@ export class Scheduler {
   }
 
   /**
-   * The running number of a reference of this thread: a small integer for a long time, and so a cheap key. Says nothing
-   * about others.
+   * Returns the sequence number of a reference, which is a cheap map key. The result is meaningful only for references
+   * that this thread created.
    */
   countOf(ref: Ref): number {
     return ref.word1 === this.#refBase ? ref.word0 : (ref.word1 - this.#refBase) * 2 ** 32 + ref.word0;
@@ -197,7 +203,7 @@ export class Scheduler {
 
   // Sending
 
-  /** `context`: what goes along (tracing.ts). */
+  /** `context` is the trace context (see tracing.ts). */
   send(from: Pid, to: Destination, message: unknown, context?: unknown): void {
     if (isPid(to)) {
       const target = this.find(to);
@@ -208,8 +214,8 @@ export class Scheduler {
   }
 
   /**
-   * Sends a tuple made for this send, of which only the last element may change later: on this thread that alone is
-   * copied, in place.
+   * Sends a tuple that was built for this send and in which only the last element can be mutable. For a receiver on
+   * this thread, only that element is copied, in place.
    */
   sendMade(from: Pid, to: Pid | Ref, message: unknown[], context?: unknown): void {
     const last = message.length - 1;
@@ -236,7 +242,7 @@ export class Scheduler {
     return this.#delayed.cancel(ref);
   }
 
-  /** Carries a signal to where a pid lives, which is not a live process of this thread. */
+  /** Routes a signal to the thread or node of `to`, which must not be a live process of this thread. */
   route(to: Pid, signal: Signal, place: number = this.locate(to)): void {
     if (place === ELSEWHERE) this.routeToNode(to.nodeAtom, signal);
     else if (place === this.thread) this.onSignal(signal);
@@ -247,27 +253,27 @@ export class Scheduler {
     if (!this.outside.toNode(node, signal)) holdBack(signal, node);
   }
 
-  /** A message arrived for the process of this thread whose pid has these numbers. */
+  /** Delivers a message to the process of this thread whose pid has this ID and serial. */
   deliverTo(id: number, serial: number, message: unknown): void {
     this.#table.get(pidCountOf(id, serial))?.deliver(message);
   }
 
-  /** The pid of this node that has these numbers. */
+  /** Builds a pid of this node. */
   pidOf(id: number, serial: number): Pid {
     return new Pid(this.nodeName, id, serial, this.creation);
   }
 
-  /** The reference of this node that has these words. */
+  /** Builds a reference of this node. */
   refOf(word0: number, word1: number, word2: number): Ref {
     return new Ref(this.nodeName, this.creation, word0, word1, word2);
   }
 
-  /** A signal arrived from another thread or node; its terms are this thread's own. */
+  /** Handles a signal from another thread or node. Its terms must already be copies that belong to this thread. */
   onSignal(signal: Signal): void {
     dispatchSignal(this, signal);
   }
 
-  // Life
+  // Starting and ending processes
 
   spawn(fn: ProcessFunction, options: SpawnOptions = NO_OPTIONS, parent: Resident | null = null): Pid {
     if (typeof fn !== 'function') throw invalidType('spawn', 'fn', 'a function', fn);
@@ -287,7 +293,7 @@ export class Scheduler {
     return process.pid;
   }
 
-  /** A process that exists but has not begun: links and monitors can be set before its first instruction. */
+  /** Creates a process without starting it, so that links and monitors can be set before it runs. */
   create(fn: ProcessFunction): Resident {
     const count = this.#table.reserve();
     if (count === undefined) throw runtimeError('too_many_processes', {});
@@ -298,7 +304,7 @@ export class Scheduler {
     return process;
   }
 
-  /** Lets a created process run when the present code has finished. */
+  /** Schedules a created process to start after the current synchronous code has finished. */
   begin(process: Resident, implicitSelf: boolean = this.#implicitSelf): void {
     process.implicit = implicitSelf;
     this.#starting.push(process);
@@ -325,16 +331,16 @@ export class Scheduler {
     } finally {
       this.#table.showStarting(null);
     }
-    // bound, they take less room than closures and their scope
+    // Bound functions use less memory than closures with their scope.
     if (isThenable(result)) result.then(onReturn.bind(process), onThrow.bind(process));
     else this.terminate(process, Exit.normal);
   }
 
-  /** Ends a process. Ends that follow from it, through links, are worked off one after the other. */
+  /** Ends a process. Exits that cascade through links are queued and handled in a loop, not recursively. */
   terminate(process: ProcessState, reason: unknown): void {
     if (!process.alive) return;
     process.isCutShort ||= reason !== Exit.normal || process.awaitsReply;
-    process.close(); // at once: nothing wakes it while its end waits for its turn
+    process.close(); // Close the mailbox now, so that no message wakes the process while its exit is queued.
     if (this.#isEnding) return void this.#ending.push([process, reason]);
     this.#isEnding = true;
     this.#end(process, reason);
@@ -365,7 +371,7 @@ export class Scheduler {
 
   // Turns
 
-  /** Takes one hand-over from the turn. False: the turn is used up, and the next one is on its way. */
+  /** Takes one delivery from this turn's budget. If none is left, schedules the next turn and returns false. */
   spendTurn(): boolean {
     if (this.#turnLeft > 0) {
       this.#turnLeft -= 1;
@@ -395,7 +401,7 @@ export class Scheduler {
     if (this.#starting.first !== undefined) this.#startOutside();
   };
 
-  /** Ends every process with that reason and stops the timers. */
+  /** Ends every process with `reason` and stops the timers. */
   stop(reason: unknown): void {
     for (const process of [...this.#table.values()]) this.terminate(process, reason);
     this.timers.stop();
@@ -425,12 +431,12 @@ interface Delayed {
 }
 
 /**
- * The pending messages of `sendAfter`, by timer reference. As in OTP, a message to a pid is cancelled when that process
+ * The pending messages of `sendAfter`, by timer reference. As in OTP, a message to a pid is canceled when that process
  * exits, provided that the process is on this thread.
  */
 class DelayedSends {
   readonly #scheduler: Sender;
-  /** By the count of the reference. */
+  /** Keyed by the count of the timer's reference. */
   readonly #delayed = new Map<number, Delayed>();
 
   constructor(scheduler: Sender) {
@@ -451,7 +457,7 @@ class DelayedSends {
     if (isPid(to) && receiver === undefined && scheduler.locate(to) === scheduler.thread) return ref;
     const timer = scheduler.timers.add(delayMs, () => {
       this.#take(count);
-      // looked up once: another thread may free the name at any moment
+      // Look the name up only once, because another thread can unregister it at any time.
       const found = name === null ? to : scheduler.whereis(name);
       if (found !== undefined) scheduler.send(from, found, copy);
     });
@@ -460,7 +466,7 @@ class DelayedSends {
     return ref;
   }
 
-  /** Milliseconds that were left; false when it had run or never was, or when another thread has to be told. */
+  /** Returns the remaining milliseconds, or false if the timer has fired, is unknown or belongs to another thread. */
   cancel(ref: Ref): number | false {
     if (!isRef(ref)) throw invalidType('cancelTimer', 'ref', 'a reference returned by sendAfter', ref);
     const scheduler = this.#scheduler;

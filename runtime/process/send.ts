@@ -55,7 +55,7 @@ export function sendToName(scheduler: Sender, from: Pid, to: unknown, message: u
     if (pid === undefined) throw runtimeError('not_registered', { operation: 'send', name: toName(to, 'send').name });
     scheduler.send(from, pid, message, context);
   } else if (isTuple(to) && to.length === 2 && isNameless(to[0]) && isAtom(to[1])) {
-    // Erlang sends to `{undefined, Node}`, which nobody can be.
+    // Erlang allows a send to `{undefined, Node}`, although no process can have that name.
     void copyTerm(message);
   } else if (isTuple(to) && to.length === 2 && isAtom(to[0]) && isAtom(to[1])) {
     const [name, node] = to;
@@ -76,7 +76,7 @@ export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown)
   else if (place !== scheduler.thread && place !== GONE) scheduler.route(to, { kind: 'exit', from, to, reason }, place);
 }
 
-/** Whether a message to `to` would leave at once: it stays in this node, or goes to one that is connected. */
+/** True if `to` is on this node or on a connected node. */
 export function isConnected(scheduler: Sender, to: Destination): boolean {
   const isLocalName = isAtom(to) || typeof to === 'string';
   if (isLocalName) return true;
@@ -88,7 +88,7 @@ export function isConnected(scheduler: Sender, to: Destination): boolean {
 // waits until the connection drains or closes. The BEAM suspends the sender in the send instead. Other signals (exits,
 // DOWN, links) never delay their sender. See `send_nosuspend` and `async_dist` in erlang(3).
 
-/** The node is over its mark after this signal: if it is a message, its sender is held back. */
+/** Applies backpressure to the sender of a message that took a connection over its high-water mark. */
 export function holdBack(signal: Signal, node: Atom): void {
   if (signal.kind !== 'send' && signal.kind !== 'sendName' && signal.kind !== 'sendAlias') return;
   const process = isPid(signal.from) ? (signal.from.target as ProcessState | null) : null;
@@ -97,7 +97,7 @@ export function holdBack(signal: Signal, node: Atom): void {
   process.heldBy.add(node);
 }
 
-/** As `send`, unless it would hold the process back: then nothing is sent and the answer is false. */
+/** Like `send`, but sends nothing and returns false if the connection is over its high-water mark. */
 export function sendNosuspend(process: Resident, outside: Outside, to: Destination, message: unknown): boolean {
   const node = nodeOf(to);
   if (node !== null && node !== process.nodeAtom && outside.isBusy(node)) return false;
@@ -111,7 +111,7 @@ export function sendNosuspend(process: Resident, outside: Outside, to: Destinati
   return true;
 }
 
-/** The node that a destination names; null for a name of this node. */
+/** Returns the node of a destination, or null for a local name. */
 function nodeOf(to: Destination): Atom | null {
   if (isPid(to) || isRef(to)) return to.nodeAtom;
   return isTuple(to) ? (to[1] as Atom) : null;

@@ -1,13 +1,17 @@
 /**
- * The processes of one thread by running number. The number's low bits are the place in the table, as on the BEAM: a
- * number whose place is taken is skipped, and no number is ever used twice.
+ * The processes of one thread, indexed by sequence number. As on the BEAM, the low bits of the number select the slot.
+ * A number whose slot is occupied is skipped, and no number is ever reused.
  *
- * With a shared part (`SharedArrayBuffer`) other threads can see who is alive, and a thread that replaces a dead one
- * goes on counting where that one stopped. Layout, in float64: [0] table size, [1] next number, [2] number + 1 of the
- * process whose function is being started, or 0, [3...] number + 1 of the process there, or 0.
+ * A `SharedArrayBuffer` lets other threads see which processes are alive, and lets a replacement thread continue the
+ * numbering. Its layout, in float64 values:
+ *
+ * - [0] The size of the table.
+ * - [1] The next number.
+ * - [2] The number + 1 of the process whose function is starting, or 0.
+ * - [3...] The number + 1 of the process in each slot, or 0.
  */
 
-/** Growable since Node 20 (ES2024); the language level that this is compiled for does not name it yet. */
+/** Node.js 20 supports growable buffers (ES2024), but the TypeScript library that this project uses lacks the type. */
 interface GrowableSharedArrayBuffer extends SharedArrayBuffer {
   grow(bytes: number): void;
 }
@@ -19,7 +23,7 @@ const Growable = SharedArrayBuffer as unknown as new (
 const STARTING = 2;
 const HEADER = 3;
 const SIZE_FIRST = 1024;
-/** Most processes of one thread. */
+/** The maximum number of processes on one thread. */
 export const PROCESSES_MAX: number = 2 ** 24;
 
 export function createSharedTable(): SharedArrayBuffer {
@@ -29,15 +33,15 @@ export function createSharedTable(): SharedArrayBuffer {
   return shared;
 }
 
-/** Whether a process of another thread is alive, as far as can be seen from here. */
+/** Whether a process is alive according to the shared table of its thread. */
 export function isAliveIn(view: Float64Array, count: number): boolean {
   const size = view[0] ?? SIZE_FIRST;
   if (view[HEADER + (count & (size - 1))] === count + 1) return true;
-  // the table may have grown between the two reads
+  // The table may have grown between the two reads.
   return (view[0] ?? SIZE_FIRST) !== size && isAliveIn(view, count);
 }
 
-/** Which process holds a thread up, when that can be told: the one whose first instructions run, or the only one. */
+/** Guesses which process blocks a thread: the process that is starting, or else the thread's only process. */
 export function findRunning(shared: SharedArrayBuffer): number | undefined {
   const view = new Float64Array(shared);
   if (view[STARTING] !== 0) return (view[STARTING] as number) - 1;
@@ -45,7 +49,7 @@ export function findRunning(shared: SharedArrayBuffer): number | undefined {
   return only.length === 1 ? (only[0] as number) - 1 : undefined;
 }
 
-/** Forgets the processes of a thread that died; its numbers stay used. */
+/** Removes the processes of a dead thread. Their numbers are not reused. */
 export function clearSharedTable(shared: SharedArrayBuffer): void {
   new Float64Array(shared).fill(0, STARTING);
 }
@@ -71,7 +75,7 @@ export class ProcessTable<P extends { readonly count: number }> {
     return this.#live;
   }
 
-  /** The number for the next process, whose place is free. Undefined when the table is full. */
+  /** Returns the next number whose slot is free, or undefined if the table is full. */
   reserve(): number | undefined {
     if (this.#live * 2 > this.#mask && !this.#grow()) return undefined;
     let count = this.#next;
@@ -81,7 +85,7 @@ export class ProcessTable<P extends { readonly count: number }> {
     return count;
   }
 
-  /** Lets other threads see whose function is being started; null when that is done. */
+  /** Shows other threads which process is starting. Pass null once its function has returned or yielded. */
   showStarting(process: P | null): void {
     if (this.#view !== null) this.#view[STARTING] = process === null ? 0 : process.count + 1;
   }
@@ -111,9 +115,8 @@ export class ProcessTable<P extends { readonly count: number }> {
   }
 
   /**
-   * Doubles the table. Two processes at different places stay at different places. For readers on other threads the
-   * upper half is filled first, then the size is published, then the moved ones vanish below: at each instant everybody
-   * alive is found.
+   * Doubles the table, which cannot cause collisions. Other threads must find every live process at all times. The
+   * upper half is therefore filled first, then the new size is published, and only then are the old slots cleared.
    */
   #grow(): boolean {
     const old = this.#mask + 1;

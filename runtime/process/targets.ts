@@ -1,4 +1,4 @@
-/** What the functions of a process are given, checked: pids, names, monitor targets and options. */
+/** Validates and resolves the pids, names, monitor targets and monitor options that process functions receive. */
 import { describeCopies } from '../copies.ts';
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { describeType, invalidArgument, invalidType } from '../invalid-argument.ts';
@@ -43,7 +43,7 @@ export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, P
   throw invalidTarget('monitor', 'target', 'a pid, a registered name or tuple(atom(name), atom(node))', target);
 }
 
-/** An atom that JavaScript has as a value of its own: nobody can be registered under it. */
+/** True for the atoms that map to JavaScript values. No process can be registered under these names. */
 export function isNameless(name: unknown): boolean {
   return name === undefined || name === null || name === true || name === false;
 }
@@ -55,7 +55,7 @@ export function isMonitorOptions(options: MonitorOptions): boolean {
   return alias === undefined || MONITOR_ALIAS_MODES.includes(alias);
 }
 
-/** @throws `badarg` */
+/** @throws `badarg` for an unknown option or alias mode */
 export function assertMonitorOptions(options: MonitorOptions): void {
   if (!isMonitorOptions(options)) {
     throw invalidArgument(
@@ -67,7 +67,7 @@ export function assertMonitorOptions(options: MonitorOptions): void {
   }
 }
 
-/** A registered name or node name as an atom. @throws `badarg` */
+/** Converts a registered name or a node name to an atom. @throws `badarg` */
 export function toName(name: Atom | string, what: string): Atom {
   if (isAtom(name)) return name;
   if (typeof name === 'string') return nameAtom(name);
@@ -92,7 +92,7 @@ export function createNoProcError(what: string, pid: Pid): QuorateError {
   return runtimeError('not_alive', { operation: what, pid: pid.toString() });
 }
 
-/** @throws `badarg` */
+/** @throws `badarg` if the name is taken, or the process is dead, is on another node or already has a name */
 export function giveName(scheduler: Registrar, asked: Atom, pid: Pid): void {
   const { name } = asked;
   if (scheduler.locate(pid) === ELSEWHERE)
@@ -106,7 +106,7 @@ export function giveName(scheduler: Registrar, asked: Atom, pid: Pid): void {
 
 export const DESTINATIONS = 'a pid, an alias, a registered name or tuple(atom(name), atom(node))';
 
-/** An object that is not recognised as a pid or a reference may come from a second copy of the library. */
+/** The error mentions duplicate copies of the library, because their pids and references are not recognized. */
 export function invalidTarget(operation: string, argument: string, expected: string, value: unknown): QuorateError {
   const copies = typeof value === 'object' ? describeCopies() : '';
   return runtimeError('invalid_target', { operation, argument, expected, received: describeType(value), copies });

@@ -1,13 +1,14 @@
 /**
- * Deadlines of a thread: one heap of distinct milliseconds, a list of timers at each, one timer of the environment for
- * all. Adding and cancelling are O(1) when the millisecond is known already, so that a call can afford a timeout.
+ * The timers of a thread. A heap holds the distinct deadlines in milliseconds, each deadline has a list of timers, and
+ * one `Env` timer serves them all. Canceling is O(1), and so is adding to an existing deadline, so every call can
+ * afford a timeout.
  */
 import { TIMER_DELAY_MAX_MS, type Env, type TimerHandle } from '../env.ts';
 
-/** One deadline; `cancel` it through the queue. Those of a millisecond are a ring, in the order of their making. */
+/** A timer in a `TimerQueue`. The timers of one millisecond form a circular list, in order of creation. */
 export class Timer {
   readonly at: number;
-  /** Null: it has fired or was cancelled, or it is the head of its ring. */
+  /** Null if the timer has fired or was canceled, and for the head of a list. */
   fire: (() => void) | null;
   previous: Timer = this;
   next: Timer = this;
@@ -18,9 +19,9 @@ export class Timer {
   }
 }
 
-/** Milliseconds without a timer that are kept at least: looking for them has to be worth it. */
+/** The number of empty slots that may accumulate before a sweep is worth its cost. */
 const EMPTY_SLOTS = 1024;
-/** An idle thread is woken sooner. */
+/** A timer that fires later than this indicates that the thread was busy. */
 const LATE_MS = 5;
 
 export class TimerQueue {
@@ -55,12 +56,12 @@ export class TimerQueue {
     return timer;
   }
 
-  /** Returns how many milliseconds were left, or false when it had fired or was cancelled already. */
+  /** Returns the remaining milliseconds, or false if the timer has already fired or was canceled. */
   cancel(timer: Timer): number | false {
     return this.drop(timer) ? Math.max(0, Math.floor(timer.at - this.#env.now())) : false;
   }
 
-  /** As `cancel`, without asking the clock how much was left. */
+  /** Like `cancel`, but does not read the clock. */
   drop(timer: Timer): boolean {
     if (timer.fire === null) return false;
     timer.previous.next = timer.next;
@@ -85,7 +86,8 @@ export class TimerQueue {
     const delayMs = Math.min(TIMER_DELAY_MAX_MS, Math.max(0, at - this.#env.now()));
     this.#armed = this.#env.setTimer(delayMs, () => {
       const now = this.#env.now();
-      // Node rings before it reads: an answer that came in time, while this thread was busy, would lose to its timeout
+      // Node.js runs timers before I/O. Yield first, or a reply that arrived in time while the thread was busy would
+      // lose to its timeout.
       if (now - at > LATE_MS) this.#env.yieldTurn(() => this.#run(now));
       else this.#run(now);
     });
@@ -109,14 +111,14 @@ export class TimerQueue {
     if (next !== undefined && next < this.#armedFor) this.#arm(next);
   }
 
-  /** Cancelled timers leave empty milliseconds behind; the earliest are dropped so that nobody is woken for them. */
+  /** Drops empty slots from the top of the heap, so that canceled timers do not wake the thread. */
   #dropEmpty(): void {
     while (this.#heap.length > 0 && isEmpty(this.#slots.get(this.#heap[0] as number) as Timer)) {
       this.#slots.delete(this.#pop());
     }
   }
 
-  /** Behind a timer that is far off they would stay until it is due. */
+  /** Drops all empty slots. Those behind a distant timer would otherwise stay in the heap until it fires. */
   #dropAllEmpty(): void {
     for (const [at, slot] of this.#slots) if (isEmpty(slot)) this.#slots.delete(at);
     this.#heap = [...this.#slots.keys()].sort((a, b) => a - b);

@@ -1,7 +1,7 @@
 /**
- * Hooks for tracing a request across processes, used by quorate/otel. A `Follower` observes operations, supplies the
- * trace context of a message, and wraps the server's handling of it. Without a follower, tracing costs one comparison
- * per message.
+ * Hooks for tracing a request across processes, used by quorate/otel. `TraceHooks` observes operations, supplies the
+ * trace context of a message, and wraps the server's handling of it. Without hooks, tracing costs one comparison per
+ * message.
  *
  * The context travels beside the message. Receivers do not see it, and it is sent only to quorate nodes.
  */
@@ -10,35 +10,37 @@ import { keepContext } from './context.ts';
 import type { Destination, Self } from './self.ts';
 
 export interface Step {
-  /** `call`, `send`: the program asks `of` for it; `handle`: the server `of` does it; `store`: an operation there. */
+  /**
+   * `call` and `send` are requests to `target`. `handle` is the work of the server `target`. `store` is a store
+   * operation.
+   */
   readonly kind: 'call' | 'send' | 'handle' | 'store';
   readonly of: unknown;
   /** The message, or the name of the operation. */
   readonly what: unknown;
-  /** For `handle`: what came along with the message. */
+  /** For `handle`: the trace context that arrived with the message. */
   readonly context?: unknown;
-  /** For `store`: gives the key. */
+  /** For `store`: returns the key. */
   readonly key?: () => unknown;
 }
 
 export interface Follower {
-  /** Calls `fn` at once and gives what that gives; when it is a promise the step lasts until it has settled. */
+  /** Calls `fn` synchronously and returns its result. If the result is a promise, the step lasts until it settles. */
   follow<T>(step: Step, fn: () => T): T;
-  /** What goes along with a message that is sent now: a term, no tuple; undefined for nothing. */
+  /** Returns the trace context for a message that is sent now, or undefined. It can be any term except a tuple. */
   carry(): unknown;
 }
 
-/** Of this thread. */
+/** The hooks of this thread, or null if tracing is off. */
 export let follower: Follower | null = null;
 
-/** Null: nobody follows any more. */
 export function setFollower(next: Follower | null): void {
   follower = next;
 }
 
 /**
- * For a process that does one thing for whoever starts it: whoever follows that one goes on there. Others know nothing
- * of who started them.
+ * Wraps the function of a process that performs one operation for its caller, so that it continues the caller's trace.
+ * Other processes do not inherit a trace context.
  */
 export function keepFollowed<T>(fn: (self: Self) => T): (self: Self) => T {
   return follower === null ? fn : keepContext(fn);
@@ -48,13 +50,13 @@ interface Sender {
   send(from: Pid, to: Destination, message: unknown, context?: unknown): void;
 }
 
-/** As the scheduler's `send`, for what the program itself sends. */
+/** Like `Scheduler.send`, but traced. It is used for the application's own messages. */
 export function sendFollowed(scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
   if (follower === null) scheduler.send(from, to, message);
   else sendBy(follower, scheduler, from, to, message);
 }
 
-/** Not in the function above: what a closure holds costs its function something also when none is made. */
+/** This is a separate function because captured variables slow a function down even if it creates no closure. */
 function sendBy(by: Follower, scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
   by.follow({ kind: 'send', of: to, what: message }, () => scheduler.send(from, to, message, by.carry()));
 }

@@ -1,7 +1,7 @@
 /**
- * The control plane between a node's threads: few, typed calls through comlink, never on the path of a message. Terms
- * cross it encoded. A call to a thread that dies would never settle, so callers race every call with the thread's end
- * (`ThreadPool.call`).
+ * The control plane between a node's threads. It consists of a few typed comlink calls and is never used for messages.
+ * Terms cross it in encoded form. A call to a thread that dies would never settle, so callers use `ThreadPool.call`,
+ * which rejects in that case.
  */
 import type { ExitKind } from '../process/crash.ts';
 import * as Comlink from 'comlink';
@@ -13,73 +13,68 @@ import type { Pems } from '../transport/certificates.ts';
 import type { Placement } from '../process/self.ts';
 import type { ReportKind } from './reports.ts';
 
-/** What a worker thread is started with. Everything in it can be cloned or transferred. */
+/** The startup data of a worker thread. Every field can be cloned or transferred. */
 export interface ThreadTask {
-  /** URL of the module that runs in the thread. */
+  /** The URL of the module that the thread runs. */
   readonly entry: string;
-  /** Whether the thread that started the node runs a copy of this library that was compiled for `require`. */
+  /** Whether the thread that started the node loaded this library with `require` (see node/own-copy.ts). */
   readonly required: boolean;
   readonly nodeName: string;
   readonly creation: number;
   readonly thread: number;
-  /** The thread that holds the connections to other nodes. */
+  /** The thread that owns the connections to other nodes. */
   readonly systemThread: number;
   readonly implicitSelf: boolean;
-  /** How many threads processes are placed on; higher numbers are those of isolated processes. */
+  /** The number of worker threads. Higher thread numbers belong to isolated processes. */
   readonly workers: number;
   readonly placement: Placement;
-  /** The thread ends when its last process has. */
+  /** True if the thread ends when its last process exits. */
   readonly isolated: boolean;
-  /** Where package names are looked up from. */
+  /** The URL from which package names are resolved. */
   readonly resolveFrom: string;
-  /** Modules to load before anything runs. */
+  /** The modules to load before any process runs. */
   readonly preload: readonly string[];
   readonly vitals: SharedArrayBuffer;
   readonly beatMs: number;
   readonly tables: readonly SharedArrayBuffer[];
   readonly names: SharedArrayBuffer;
-  /** New atoms that one connection may make the thread hold; absent for the usual number. */
+  /** See `WireLimits.atomsMax`. */
   readonly atomsMax?: number;
   readonly control: MessagePort;
-  /** Shared: how often a thread has begun to take part before all others had heard of it. */
+  /** A shared counter of the threads that joined before all other threads had attached them. */
   readonly unheard: Int32Array;
-  /** To the node's other threads, by number. */
+  /** The ports to the node's other threads, by thread number. */
   readonly ports: readonly (readonly [number, MessagePort])[];
 }
 
-/** What a worker thread offers to the thread that started the node. */
+/** The calls that a worker thread accepts from the thread that started the node. */
 export interface ThreadControl {
-  /**
-   * Resolves when the thread takes part in the node, to what kept a module of `preload` from being loaded, if anything
-   * did.
-   */
+  /** Resolves to null when the thread has joined the node, or to the error of a `preload` module. */
   ready(): Promise<PlainError | null>;
   attach(thread: number, port: MessagePort, table: SharedArrayBuffer): Promise<void>;
-  /**
-   * Resolves when all that the lost thread had sent is delivered and every link and monitor to its processes has fired.
-   */
+  /** Resolves when all signals from the lost thread are delivered and all links and monitors to it have fired. */
   threadLost(thread: number, reason: Uint8Array): Promise<void>;
-  /** The encoded infos of all its processes, without their messages. */
+  /** Returns the encoded `ProcessInfo` of every process, without messages. */
   processes(): Uint8Array;
   stats(): ThreadStats;
-  /** The port it listens on, or what went wrong. */
+  /** Starts networking on the system thread, and resolves to the listening port or an error. */
   startNetwork(options: NetworkOptions, resolver: MessagePort | null): Promise<StartedPort>;
-  /** Ends its processes; the thread's task is then over. */
+  /** Ends the thread's processes and then its task. */
   stop(): Promise<void>;
 }
 
-/** What the thread that started the node offers to the others. */
+/** The calls that the thread that started the node accepts from other threads. */
 export interface NodeControl {
   nodeUp(node: string, hidden: boolean, isOurKind: boolean): void;
   reserved(names: readonly string[]): void;
   nodeDown(node: string, reason: string): void;
   unreachable(node: string, reason: string): void;
   refused(error: PlainError): void;
-  /** Something was published on one of the thread's diagnostics channels. */
+  /** Forwards a report from one of the calling thread's diagnostics channels. */
   report(kind: ReportKind, report: Uint8Array): void;
 }
 
-/** What the thread that started the node offers to one particular worker thread. */
+/** `NodeControl`, plus the calls that are specific to one worker thread. */
 export interface WorkerControl extends NodeControl {
   /** The worker thread is about to exit. */
   exits(): void;
@@ -90,27 +85,34 @@ export interface WorkerControl extends NodeControl {
 export interface StartedPort {
   /** The port that the node listens on. */
   readonly port: number;
-  /** What went wrong; the port means nothing then. */
+  /** The error if networking failed to start, in which case `port` is meaningless. */
   readonly error: PlainError | null;
 }
 
+/** The statistics of one thread, from `LocalNode.stats`. */
 export interface ThreadStats {
+  /** The thread number. Thread 0 is the thread that started the node. */
   readonly thread: number;
+  /** The number of live processes. */
   readonly processes: number;
-  /** Messages in the fullest mailbox. */
+  /** The number of messages in the longest mailbox. */
   readonly mailboxMax: number;
-  /** Processes that ended since the thread started: by themselves or asked to, by an error, killed. */
+  /**
+   * The number of exits since the thread started, by reason: `clean` (`normal`, `shutdown` or `{shutdown, _}`),
+   * `killed`, or `crashed` (any other reason).
+   */
   readonly exits: Readonly<Record<ExitKind, number>>;
+  /** The used size of the thread's JavaScript heap, in bytes. */
   readonly heapUsedBytes: number;
-  /** For how long the thread has worked since it started, rather than waited. */
+  /** The total time that the thread's event loop has been active, in milliseconds. */
   readonly busyMs: number;
-  /** The longest time for which something that was due had to wait, since this was last asked; 0 at first. */
+  /** The longest event loop delay since the previous reading, in milliseconds. The first reading is 0. */
   readonly loopDelayMs: number;
-  /** What waits to be sent, by node; of the thread that has the connections. */
+  /** The bytes that are queued for each connected node. It is empty except on the system thread. */
   readonly queuedBytes: Readonly<Record<string, number>>;
 }
 
-/** How the node is found and reached by others. Can be cloned. */
+/** The networking options of a node, in a form that can be cloned to the system thread. */
 export interface NetworkOptions {
   readonly nodeName: string;
   readonly creation: number;
@@ -123,37 +125,44 @@ export interface NetworkOptions {
   readonly silenceMs: number;
   readonly limits: WireLimits;
   readonly tls: Pems | null;
-  /** Whole floats of other nodes become `Float`s. */
+  /** See `NodeOptions.keepFloats`. */
   readonly keepFloats: boolean;
 }
 
-/** What connections to other nodes may cost. */
+/** Resource limits for connections to other nodes. Each limit must be a positive number. */
 export interface WireLimits {
-  /** A process that sends to a node for which more than this waits is held back. Default 1 MiB. */
+  /**
+   * The number of queued bytes for a node above which senders get backpressure (see `Self.send`). It corresponds to
+   * Erlang's `dist_buf_busy_limit`. Default: 1 MiB.
+   */
   readonly highWaterBytes?: number;
-  /** When more than this waits for a node, its connection is ended (`overload`). Default 512 MiB. */
+  /** The number of queued bytes for a node above which its connection is closed with `overload`. Default: 512 MiB. */
   readonly backlogBytesMax?: number;
   /**
-   * Largest message that is accepted, and all unfinished ones of a connection together. Default 128 MiB. The same on
-   * all nodes: a sender leaves as much unfinished as it would accept.
+   * The maximum size of an incoming message in bytes, which also limits the total size of a connection's partially
+   * received messages. Use the same value on all nodes, because a sender assumes that the receiver has its limit.
+   * Default: 128 MiB.
    */
   readonly frameBytesMax?: number;
-  /** Connections that have not proved the cookie yet; the oldest goes for the next one. Default 64. */
+  /** The maximum number of unauthenticated connections. At the limit, the oldest is closed. Default: 64. */
   readonly handshakesMax?: number;
-  /** New atoms that one connection may make one thread hold at a time. Default 250,000. */
+  /** The maximum number of new atoms that one connection may keep allocated on each thread. Default: 250,000. */
   readonly atomsMax?: number;
 }
 
+/** Options for EPMD, the Erlang Port Mapper Daemon, which maps node names to ports. */
 export interface EpmdOptions {
+  /** The address of this machine's EPMD. Default: 127.0.0.1. */
   readonly host?: string;
+  /** The port of EPMD, which must be the same on all hosts. Default: `ERL_EPMD_PORT`, or 4369. */
   readonly port?: number;
-  /** Serve as EPMD when none runs (default true). */
+  /** Whether this node serves as EPMD when none is running. Default: true. */
   readonly embedded?: boolean;
 }
 
 export type Remote<T> = Comlink.Remote<T>;
 
-/** The adapter's types say `{ default }`; as a CommonJS module it is the function itself. */
+/** The adapter's types declare `{ default }`, but the CommonJS module is the function itself. */
 const nodeEndpoint = adapter as unknown as (port: MessagePort) => Comlink.Endpoint;
 
 export function exposeControl(api: object, port: MessagePort): void {
@@ -161,8 +170,9 @@ export function exposeControl(api: object, port: MessagePort): void {
 }
 
 /**
- * For a thread that was too busy to hear of a new one: before it can come by a pid of that, the result serves the calls
- * that wait. Else it would take the process for dead, or for one of the thread that was replaced.
+ * Returns a function that handles pending control calls if a thread has joined without waiting for this one. Call it
+ * before using a pid that may belong to the new thread. Otherwise the process would appear to be dead, or to belong to
+ * the thread that was replaced.
  */
 export function catchingUp({ control, unheard }: ThreadTask): () => void {
   let heard = Atomics.load(unheard, 0);
@@ -177,10 +187,10 @@ export function wrapControl<T>(port: MessagePort): Comlink.Remote<T> {
   return Comlink.wrap<T>(nodeEndpoint(port));
 }
 
-/** Marks a port so that it moves to the other side with the call. */
+/** Marks a port to be transferred, not cloned, in a comlink call. */
 export function moved(port: MessagePort): MessagePort {
   return Comlink.transfer(port, [port] as never);
 }
 
-/** What the task of a thread gives that has ended by itself. */
+/** The result of a thread's task when the thread has ended normally. */
 export const ENDED_IN_ORDER = 'ended';

@@ -1,10 +1,10 @@
 /**
- * Links and monitors between processes of other nodes and those of the worker threads of this one, as the system thread
- * sees them pass: a thread that dies cannot tell other nodes that its processes ended, so the system thread does. When
- * it dies itself its connections end, and that tells them.
+ * Tracks the links and monitors between other nodes and this node's worker threads, as their signals pass through the
+ * system thread. A dead thread cannot notify other nodes, so the system thread does it instead. If the system thread
+ * dies, the closed connections notify them.
  *
- * Each is kept as the control message that ends it, bytes as characters: what passes need not be decoded for it. There
- * may be one too many where signals crossed; who gets such an end ignores it.
+ * Each relation is stored as the control message that ends it, in a Latin-1 string, so outgoing signals need no
+ * decoding. Crossing signals can leave a stale entry, but the receiver ignores the resulting message.
  */
 import { OPERATION_AT, writeControl } from '../codec/control.ts';
 import * as Op from '../codec/control-ops.ts';
@@ -28,13 +28,13 @@ const OF_RELATIONS: ReadonlySet<unknown> = new Set([
   ...[Op.SPAWN_REQUEST, Op.SPAWN_REPLY],
 ]);
 
-/** Whether a control message of ours makes or ends a link, a monitor or a spawn: these belong to one connection. */
+/** True if a control message creates or ends a link, a monitor or a spawn. Those are tied to a single connection. */
 export const isOfRelation = (control: Uint8Array): boolean => OF_RELATIONS.has(control[OPERATION_AT]);
 
 type Monitor = Signal & { readonly kind: 'monitor' | 'demonitor' };
 
 export class FarRelations {
-  /** With each end: whether its process was dead before it was asked. */
+  /** Maps thread, node and final control message to whether the process was already dead when the relation began. */
   readonly #threads = new Map<number, Map<Atom, SteadyMap<string, boolean>>>();
   readonly #writer = new TermWriter(256);
   readonly #isAlive: (pid: Pid) => boolean;
@@ -43,7 +43,7 @@ export class FarRelations {
     this.#isAlive = isAlive;
   }
 
-  /** A signal from another node goes to a process of that thread. */
+  /** Records a signal from another node to a process of `thread`. */
   onIncoming(thread: number, node: Atom, signal: Signal): void {
     switch (signal.kind) {
       case 'link':
@@ -75,7 +75,7 @@ export class FarRelations {
     }
   }
 
-  /** A thread sends a control message to another node. */
+  /** Records a control message from `thread` to another node. */
   onOutgoing(thread: number, node: Atom, control: Uint8Array): void {
     switch (control[OPERATION_AT]) {
       case Op.LINK:
@@ -96,7 +96,7 @@ export class FarRelations {
     }
   }
 
-  /** The thread that a monitor from that node went to. */
+  /** Returns the thread to which a monitor from `node` was delivered. */
   threadOf(node: Atom, monitor: Monitor): number | undefined {
     if (this.#threads.size === 0) return undefined;
     const end = this.#down(monitor);
@@ -107,7 +107,7 @@ export class FarRelations {
     for (const nodes of this.#threads.values()) nodes.delete(node);
   }
 
-  /** The thread is gone, with that reason for its processes: what other nodes are to be told. */
+  /** Removes the relations of a lost thread, and yields the signals to send to other nodes on its behalf. */
   *take(thread: number, reason: unknown): Iterable<{ node: Atom; control: Uint8Array; payload: Uint8Array | null }> {
     const nodes = this.#threads.get(thread);
     this.#threads.delete(thread);
@@ -152,7 +152,7 @@ export class FarRelations {
   }
 }
 
-/** As at any end of a process, its links are told before its monitors. */
+/** Orders link exits before the other signals, as in a normal process exit. */
 const rankOf = (end: string): number => (end.startsWith(BREAK_LINK) ? 0 : 1);
 
 function headOf(size: number, operation: number): string {

@@ -1,14 +1,14 @@
 /**
- * How much of a thread's messages to other nodes is on its way to the system thread's connections. A thread that sends
- * to a node through the system thread cannot see how full that node's connection is; it counts what it has forwarded
- * and what has been accepted since.
+ * Flow control for messages that a thread forwards to other nodes through the system thread. The sender cannot see the
+ * connection's queue, so it counts the bytes that it has forwarded and that have not been acknowledged.
  *
- * Messages over `LARGE_BYTES` are counted for themselves: they go out in parts, and small ones pass between these.
+ * - `ForwardWindow` is the sender's side. Above `WINDOW_BYTES` of unacknowledged data, the node is busy and senders
+ *   wait.
+ * - `ForwardAccounts` is the system thread's side. It acknowledges data in steps of `STEP_BYTES` while the connection
+ *   is below its high-water mark, and otherwise when the connection drains or closes. A lost node therefore never
+ *   blocks a sender permanently.
  *
- * `ForwardWindow` is the sending thread's side: over `WINDOW_BYTES` not accepted the node is busy, and senders wait.
- * `ForwardAccounts` is the system thread's side: what a connection takes below its high-water mark is accepted at once
- * (reported in steps of `STEP_BYTES`), the rest when the connection has drained or ended. Every byte is accepted at
- * some time, so nobody waits for ever because of a lost node.
+ * Messages above `LARGE_BYTES` are counted separately, because they are fragmented and small messages can pass them.
  */
 import type { Atom } from '../term/atom.ts';
 
@@ -17,12 +17,12 @@ const STEP_BYTES = 65_536;
 const LARGE_BYTES = 65_536;
 
 interface Way {
-  /** Forwarded and not accepted. */
+  /** The bytes that were forwarded and are not yet acknowledged. */
   bytes: number;
   waiters: (() => void)[];
 }
 
-/** Small messages, and large ones. */
+/** The lanes for small and for large messages. */
 type Ways = readonly [Way, Way];
 
 export function isLarge(bytes: number): boolean {
@@ -32,7 +32,7 @@ export function isLarge(bytes: number): boolean {
 export class ForwardWindow {
   readonly #ways = new Map<Atom, Ways>();
 
-  /** False when the node is busy now, for messages of that size. */
+  /** Counts forwarded bytes. Returns false if the window for messages of that size is now full. */
   forwarded(node: Atom, bytes: number): boolean {
     let ways = this.#ways.get(node);
     if (ways === undefined) this.#ways.set(node, (ways = [createWay(), createWay()]));
@@ -44,19 +44,19 @@ export class ForwardWindow {
   accepted(node: Atom, bytes: number, large: boolean): void {
     const way = this.#ways.get(node)?.[large ? 1 : 0];
     if (way === undefined) return;
-    // What was forwarded before the node was lost may be accepted after it.
+    // An acknowledgment can arrive after the node was lost and the count was reset.
     way.bytes = Math.max(0, way.bytes - bytes);
     if (way.bytes <= WINDOW_BYTES / 2) wake(way);
   }
 
-  /** The node is gone, and what was on its way to it. */
+  /** Resets the window of a lost node and wakes its senders. */
   lost(node: Atom): void {
     const ways = this.#ways.get(node);
     this.#ways.delete(node);
     ways?.forEach(wake);
   }
 
-  /** The system thread is gone. */
+  /** Resets all windows, because the system thread was lost. */
   lostAll(): void {
     for (const node of [...this.#ways.keys()]) this.lost(node);
   }
@@ -65,7 +65,7 @@ export class ForwardWindow {
     return this.#ways.get(node)?.some(isOver) ?? false;
   }
 
-  /** As the connection has it: small messages that wait are waited for first. */
+  /** Resolves when the window has room. Like the connection, it waits for small messages first. */
   drained(node: Atom): Promise<void> {
     const way = this.#ways.get(node)?.find(isOver);
     if (way === undefined) return Promise.resolve();
@@ -86,7 +86,7 @@ function wake(way: Way): void {
 }
 
 interface Account {
-  /** Taken from the thread and not reported to it as accepted. */
+  /** The bytes that were received from the thread and are not yet acknowledged. */
   bytes: number;
   draining: boolean;
 }
@@ -95,7 +95,7 @@ type Report = (thread: number, node: Atom, bytes: number, large: boolean) => voi
 
 export class ForwardAccounts {
   readonly #report: Report;
-  /** By thread and size: twice the thread's number, one more for large messages. */
+  /** The key is twice the thread number, plus 1 for large messages. */
   readonly #accounts = new Map<number, Map<Atom, Account>>();
 
   constructor(report: Report) {
@@ -103,8 +103,8 @@ export class ForwardAccounts {
   }
 
   /**
-   * A message came from a thread. `drained`: null when the connection took it below its mark, else resolves when it has
-   * room.
+   * Counts a message from a thread. `drained` is null if the connection is below its high-water mark. Otherwise it
+   * resolves when the connection has drained.
    */
   took(thread: number, node: Atom, bytes: number, drained: Promise<void> | null): void {
     const key = 2 * thread + (isLarge(bytes) ? 1 : 0);

@@ -36,31 +36,29 @@ import {
   type Origin,
 } from './records.ts';
 
-/** What the mesh brings that is not for a process of this thread. */
+/** Handlers for the records that are not addressed to a process. */
 interface MeshEvents {
-  /**
-   * A thread wants a signal to go to a node; only the system thread is asked. `bytes`: what `forward` answered there.
-   */
+  /** On the system thread: `source` forwards a signal to a node. `bytes` is the size that `forward` returned there. */
   onForward(source: number, bytes: number, node: Atom, control: Uint8Array, payload: Uint8Array | null): void;
-  /** The system thread's connection to a node has taken that many bytes of what this thread forwarded. */
+  /** The system thread acknowledges `bytes` of the data that this thread forwarded to a node. */
   onAccepted(node: Atom, bytes: number, large: boolean): void;
   onWatch(node: Atom): void;
-  /** What came over a connection is no term. */
+  /** A payload from that connection could not be decoded. */
   onMalformed(connectionId: number, why: string): void;
   onNodeUp(node: Atom, hasProcesses: boolean): void;
   onNodeLost(node: Atom, connectionId: number): void;
   onQuestion(question: unknown): Promise<unknown>;
   onAnswer(id: number, answer: unknown): void;
-  /** The port to a thread closed: all it sent has been delivered, and nothing more will come. */
+  /** The port to a thread has closed, and everything that the thread sent has been delivered. */
   onClosed(thread: number): void;
-  /** May attach and detach threads, also the one that the batch is of. */
+  /** Called before each batch is read. It may attach and detach threads, including the sender of the batch. */
   readonly beforeBatch: (() => void) | undefined;
 }
 
 interface Connection extends Outgoing {
-  /** Taken from the port, and not read yet. */
+  /** A batch that was received but not read yet. */
   taken: Batch | null;
-  /** On the system thread: how many losses of each node that thread is still to hear of. */
+  /** On the system thread: the number of losses of each node that the other thread has not yet acknowledged. */
   readonly unseen: Map<Atom, number>;
 }
 
@@ -71,10 +69,10 @@ export class Mesh {
   readonly #events: MeshEvents;
   readonly #connections = new Map<number, Connection>();
   readonly #waiting: Connection[] = [];
-  /** Who pays for atoms of other nodes, by connection. */
+  /** The atom budget of each connection to another node. */
   readonly #atoms = new Map<number, AtomBudget>();
   readonly #atomsMax: number | undefined;
-  /** A float is whole only when a `Float` was sent: it stays one, as it does on one thread. */
+  /** Between threads, a whole-number float was always a `Float`. It stays one, as it does within a thread. */
   readonly #decode: DecodeOptions = {
     pid: (pid) => this.#scheduler.canonical(pid),
     keepFloats: true,
@@ -118,14 +116,16 @@ export class Mesh {
       this.#events.onClosed(thread);
     };
     port.on('close', onClose);
-    // That thread may have ended while this one loaded, and the event be past: a closed port takes no reference.
+    // The other thread may have ended during this thread's startup, before the listener existed. A closed port has no
+    // ref.
     if (!(port as MessagePort & { hasRef(): boolean }).hasRef()) onClose();
     port.unref();
   }
 
   /**
-   * Delivers what a lost thread has sent, and then its end, without waiting for its port to close: a thread that was
-   * busy learns of the new one before that, and one that was killed in a call to the system does not get to it.
+   * Delivers a lost thread's remaining signals and reports it as closed, without waiting for its port's `close` event.
+   * A busy thread can learn of the replacement before that event, and a thread that is blocked in a system call does
+   * not close its port.
    */
   detach(thread: number): void {
     const former = this.#connections.get(thread);
@@ -137,14 +137,14 @@ export class Mesh {
     this.#events.onClosed(thread);
   }
 
-  /** Delivers now what has come from that thread: it is older than what that has said in another way. */
+  /** Synchronously delivers the pending batches from a thread, which precede its later control calls. */
   catchUp(thread: number, isEnough: () => boolean = () => false): void {
     const port = this.#connections.get(thread)?.port;
     for (let next; port !== undefined && !isEnough() && (next = receiveMessageOnPort(port)) !== undefined;)
       this.#onBatch(thread, bytesOf(next.message as Batch));
   }
 
-  /** False when there is no such thread. @throws `not_sendable` */
+  /** Returns false if the thread does not exist. @throws `not_sendable` */
   sendSignal(thread: number, signal: Signal): boolean {
     if (signal.kind === 'monitor' && signal.isCall === true) this.#beforeCall(thread);
     return this.#write(thread, writeSignal, signal) > 0;
@@ -157,7 +157,7 @@ export class Mesh {
     connection.calls += 1;
   }
 
-  /** A signal that came from another node for a process of that thread, its payload still encoded. */
+  /** Passes a signal from another node to the thread of its receiver. The payload stays encoded. */
   passOn(
     thread: number,
     origin: Origin,
@@ -168,7 +168,7 @@ export class Mesh {
     return this.#write(thread, keepFloats ? writeRemoteFloats : writeRemote, origin, pending, payload) > 0;
   }
 
-  /** How many bytes the record takes; 0 when there is no such thread. @throws `not_sendable` */
+  /** Returns the size of the record in bytes, or 0 if the system thread does not exist. @throws `not_sendable` */
   forward(systemThread: number, node: Atom, signal: Signal): number {
     // A call to another node begins with an ordinary monitor.
     if (signal.kind === 'monitor') this.#beforeCall(systemThread);
@@ -183,12 +183,12 @@ export class Mesh {
     return this.#write(systemThread, writeNode, Kind.WATCH, node) > 0;
   }
 
-  /** Tells the system thread that what came over a connection is no term. */
+  /** Tells the system thread that a payload from a connection could not be decoded. */
   reportMalformed(systemThread: number, connectionId: number, why: string): boolean {
     return this.#write(systemThread, writeMalformed, connectionId, why) > 0;
   }
 
-  /** False when there is no such thread. */
+  /** Returns false if the thread does not exist. */
   ask(thread: number, id: number, question: unknown): boolean {
     return this.#write(thread, writeQuestion, id, question) > 0;
   }
@@ -197,7 +197,7 @@ export class Mesh {
     this.#write(thread, writeNumbered, Kind.NODE_UP, node, Number(hasProcesses));
   }
 
-  /** To every other thread. */
+  /** Notifies all other threads of a lost node. */
   tellLost(node: Atom, connectionId: number): void {
     for (const [thread, { unseen }] of this.#connections) {
       this.#write(thread, writeNumbered, Kind.NODE_LOST, node, connectionId);
@@ -205,12 +205,12 @@ export class Mesh {
     }
   }
 
-  /** Whether what is being read of that thread was written before it had heard of the last loss of the node. */
+  /** True if `thread` wrote the current record before it learned of the latest loss of `node`. */
   isBehind(thread: number, node: Atom): boolean {
     return this.#connections.get(thread)?.unseen.has(node) === true;
   }
 
-  /** Nothing more comes from that connection. */
+  /** Releases the atom budget of a closed connection. */
   forgetConnection(connectionId: number): void {
     this.#atoms.delete(connectionId);
   }
@@ -222,8 +222,8 @@ export class Mesh {
   }
 
   /**
-   * How many bytes were written, 0 when there is no such thread. The record's parts are passed on one by one: a closure
-   * would be an allocation for each message.
+   * Appends a record and returns its size, or 0 if the thread does not exist. The record's arguments are passed
+   * individually to avoid allocating a closure for each message.
    */
   #write<A, B, C>(thread: number, record: (writer: TermWriter, a: A, b: B, c: C) => void, a: A, b: B, c: C): number;
   #write<A, B>(thread: number, record: (writer: TermWriter, a: A, b: B) => void, a: A, b: B): number;
@@ -347,13 +347,13 @@ export class Mesh {
     else unseen?.delete(node);
   }
 
-  /** A payload that is no term costs its sender the connection, and nobody else anything. */
+  /** Decodes a signal from another node. A malformed payload closes its connection and affects nothing else. */
   #onRemote(reader: TermReader, batch: Uint8Array): void {
     const length = reader.u32();
     const connectionId = reader.u32();
     const end = reader.position + length;
     const named = reader.u8() === 0 ? null : (reader.term() as Atom);
-    // A term that is cut off must not go on with the bytes of the next record.
+    // A truncated term must not read into the next record.
     reader.end = end;
     reader.atoms = this.#atomsOf(connectionId);
     reader.trust(false);
@@ -386,7 +386,7 @@ export class Mesh {
     if (kind === Kind.ANSWER) return this.#events.onAnswer(id, term);
     const asker = this.#connections.get(thread);
     void this.#events.onQuestion(term).then((answer) => {
-      // a thread that has taken its place counts its own questions
+      // Do not reply to a replacement thread, which numbers its requests independently.
       if (this.#connections.get(thread) === asker) this.#write(thread, writeAnswer, id, answer);
     });
   }
@@ -403,23 +403,17 @@ export class Mesh {
 }
 
 const BATCH_BYTES_FIRST = 4096;
-/**
- * A batch is sent before the turn ends when it is larger than this, so that in a flood the receiver works while the
- * sender goes on.
- */
+/** A larger batch is sent before the turn ends, so that the receiver can work while the sender continues. */
 const BATCH_BYTES_MAX: number = 1 << 16;
 /**
  * A batch is also sent early when it holds this many calls. Callers wait for their replies, so with all calls in one
  * batch the two threads would take turns instead of working in parallel.
  */
 const BATCH_CALLS_MAX = 64;
-/**
- * A larger batch, that of a large message, is handed over with its buffer instead of being copied; small ones leave the
- * buffer in use.
- */
+/** A larger batch is transferred with its buffer instead of being copied. Smaller batches reuse the writer's buffer. */
 const BATCH_BYTES_COPIED = 1 << 18;
 
-/** Up to this size a batch travels as a string, a character per byte: to make and to transfer a buffer costs more. */
+/** A batch up to this size is sent as a Latin-1 string, which is cheaper than allocating and transferring a buffer. */
 const TEXT_BYTES_MAX = 1024;
 
 type Batch = ArrayBuffer | Uint8Array | string;
@@ -427,9 +421,9 @@ type Batch = ArrayBuffer | Uint8Array | string;
 interface Outgoing {
   readonly port: MessagePort;
   writer: TermWriter;
-  /** The writer has half a record: what runs now is a getter in its term. */
+  /** True while a record is being written. A send at that time comes from a getter in the term being encoded. */
   isWriting: boolean;
-  /** What that has sent. Not null: the batch is to be posted after the record. */
+  /** The records that such getters sent. If it is not null, the batch is posted after the current record. */
   nested: Uint8Array[] | null;
   /** The number of calls in the batch. */
   calls: number;
@@ -453,7 +447,7 @@ function post(connection: Outgoing): void {
     port.postMessage(readLatin1(writer.buffer, 0, position));
     return;
   }
-  // A Buffer's own slice would be a view of the writer's memory.
+  // `Buffer.slice` would return a view of the writer's memory instead of a copy.
   const { buffer } = Uint8Array.prototype.slice.call(writer.buffer, 0, position);
   port.postMessage(buffer, [buffer as ArrayBuffer]);
 }

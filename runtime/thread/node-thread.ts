@@ -1,6 +1,12 @@
 /**
  * One thread of a node: its scheduler, the mesh to the other threads and, on the system thread, the network.
  * `NodeThread` implements the scheduler's `Outside` interface.
+ *
+ * Invariants:
+ *
+ * - Signals from one thread to another arrive in order.
+ * - Links and monitors to a lost thread fire only after everything that the thread sent has been delivered.
+ * - Links and monitors to another node never carry over to a new connection.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
@@ -31,23 +37,23 @@ import { sendable } from './reports.ts';
 import { SharedNames } from './shared-names.ts';
 import { Placer } from './watchdog.ts';
 
-/** The connections to other nodes, where they are: on the system thread. */
+/** The connections to other nodes. Only the system thread has them. */
 export interface Network {
-  /** False: taken, and the connection is over its high-water mark. */
+  /** Queues a signal. Returns false if the connection is now over its high-water mark. */
   send(node: Atom, signal: Signal): boolean;
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
   hurry(node: Atom): void;
   isBusy(node: Atom): boolean;
   drained(node: Atom): Promise<void>;
-  /** Connects if need be; a failure is reported as a lost node. */
+  /** Connects if necessary. A failure is reported as a lost node. */
   watch(node: Atom): void;
   connect(node: Atom): Promise<boolean>;
   disconnect(node: Atom): boolean;
-  /** What came over that connection is no term. */
+  /** Closes a connection that sent a malformed payload. */
   refuse(connectionId: number, why: string): void;
   setCookie(node: Atom, cookie: string | null): void;
   connecting(): readonly Atom[];
-  /** What waits to be sent, by connected node. */
+  /** The queued bytes for each connected node. */
   queuedBytes(): Readonly<Record<string, number>>;
   reserveNames(names: readonly Atom[]): Unreachable;
 }
@@ -57,8 +63,9 @@ export interface ThreadHost {
   /** @throws (rejects) `system_limit`, `thread_ended`, `notsup` */
   isolate(memoryLimitMb: number | undefined): Promise<number>;
   /**
-   * Somebody has sent `kill` to a process of an isolated thread: if it does not end by itself in no time, its thread is
-   * terminated. So it is when the process has ended, and the thread does not get to its event loop for `stuckMs`.
+   * Terminates the thread of an isolated process if the process is still alive after a short grace period, which
+   * `withinMs` can shorten. The thread is also terminated if the process has exited but the thread stays blocked for
+   * `stuckMs`.
    */
   enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
   /** @throws (rejects) `aborted`, `thread_ended` */
@@ -74,18 +81,18 @@ interface NodeThreadOptions {
   readonly implicitSelf: boolean;
   readonly modules?: ModuleTable;
   readonly load: ModuleLoader;
-  /** How many worker threads processes are placed on. Higher numbers are threads of isolated processes. */
+  /** The number of worker threads. Higher thread numbers belong to isolated processes. */
   readonly workers: number;
   readonly placement: Placement;
   readonly vitals?: SharedArrayBuffer;
-  /** On the thread that started the node. */
+  /** Present only on the thread that started the node. */
   readonly host?: ThreadHost;
-  /** On the others: `catchingUp`. */
+  /** Present only on worker threads. See `createCatchUp`. */
   readonly catchUp?: () => void;
-  /** Only with several threads. */
+  /** The shared process tables. A node with one thread has none. */
   readonly tables?: readonly SharedArrayBuffer[];
   readonly names?: SharedArrayBuffer;
-  /** New atoms that one connection may make this thread hold. */
+  /** See `WireLimits.atomsMax`. */
   readonly atomsMax?: number;
 }
 
@@ -98,9 +105,9 @@ export class NodeThread implements Outside {
   readonly #views: Float64Array[];
   readonly #placer: Placer;
   readonly #offloaded = new Offloaded();
-  /** With whether they run processes. */
+  /** The connected nodes, and whether each runs processes. */
   readonly #nodes = new Map<Atom, boolean>();
-  /** Those that the system thread was asked to reach, connected or not: they are lost with it. */
+  /** The nodes that the system thread was asked to reach, connected or not. They are lost if that thread is lost. */
   readonly #wanted = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
   readonly #losses = new ThreadLosses((thread, reason) => this.#onThreadLost(thread, reason));
@@ -136,14 +143,15 @@ export class NodeThread implements Outside {
       (source, node, bytes, large) => void this.mesh.accept(source, node, bytes, large),
     );
     const { vitals = null, workers } = options;
-    // A bug of the application is not to cost the connections and the store, which thread 1 of a named node has.
+    // On a named node, keep application code off thread 1, so that a bug cannot take down the connections and the
+    // store.
     const first = workers > 1 && nodeName !== NONODE ? 2 : Math.min(1, workers);
     this.#placer = new Placer(vitals, first, workers);
     this.scheduler.spawner.place = (placement) => this.#place(placement ?? options.placement);
     this.scheduler.spawner.isAway = this.#placer.isAway;
     this.mesh = new Mesh(
       this.scheduler,
-      // an isolated process may never get to the end of its turn
+      // An isolated process may never yield, so its signals are flushed immediately.
       this.#isIsolated(options.thread) ? (flush) => flush() : (flush) => env.endOfTurn(flush),
       {
         onForward: (source, bytes, node, control, payload) => this.#forwarded(source, bytes, node, control, payload),
@@ -173,7 +181,7 @@ export class NodeThread implements Outside {
     else if (doomed !== null && 'reason' in signal && signal.reason === Exit.kill) this.enforceKill(doomed);
   }
 
-  /** The isolated process that an exit is for. Not one that has ended: its thread may be another's by now. */
+  /** Returns the isolated target of an exit signal. A dead target is ignored, as its thread number may be reused. */
   #doomedBy(thread: number, signal: Signal): Pid | null {
     return signal.kind === 'exit' && this.#isIsolated(thread) && this.isAlive(signal.to) ? signal.to : null;
   }
@@ -225,7 +233,7 @@ export class NodeThread implements Outside {
     return (await this.#askSystem(ask('connect', node))) === true;
   }
 
-  /** After everything that this thread has sent to the node. */
+  /** Closes the connection after everything that this thread has sent to the node. */
   async disconnect(node: Atom): Promise<boolean> {
     return (await this.#askSystem(ask('disconnect', node))) === true;
   }
@@ -234,7 +242,7 @@ export class NodeThread implements Outside {
     await this.#askSystem(ask('setCookie', node, cookie));
   }
 
-  /** The nodes to or from which a connection is being made. */
+  /** Resolves to the nodes with a connection attempt in progress. */
   async connecting(): Promise<readonly Atom[]> {
     return ((await this.#askSystem(ask('connecting'))) ?? []) as readonly Atom[];
   }
@@ -258,9 +266,9 @@ export class NodeThread implements Outside {
     if (hasProcesses) for (const listener of this.#upListeners) listener(node);
   }
 
-  // Threads of isolated processes, and offloaded work
+  // Isolated threads and offloaded calls
 
-  /** A thread joins: a worker that was replaced, or one for an isolated process. */
+  /** Connects a new thread, which is a worker, a replacement or an isolated thread. */
   attach(thread: number, port: MessagePort, table: SharedArrayBuffer): void {
     this.#views[thread] = new Float64Array(table);
     this.mesh.attach(thread, port);
@@ -318,9 +326,9 @@ export class NodeThread implements Outside {
     }
   }
 
-  // From the network, on the system thread
+  // Network events on the system thread
 
-  /** Gives a signal from another node to the thread it is for. The payload is decoded there. */
+  /** Passes a signal from another node to the receiver's thread, which decodes the payload. */
   deliver(
     thread: number,
     origin: Origin,
@@ -331,7 +339,7 @@ export class NodeThread implements Outside {
     const doomed = this.#doomedBy(thread, pending.signal);
     if (!this.mesh.passOn(thread, origin, pending, payload, decode.keepFloats === true))
       return this.#answerForDead(thread, pending.signal);
-    // The thread that started the node ends with it.
+    // Thread 0 needs no tracking, because the whole node ends with it.
     if (thread !== 0) this.farRelations.onIncoming(thread, origin.node, pending.signal);
     if (doomed !== null && 'reason' in pending.signal) {
       const reason = payload ? new TermReader(payload, 0, payload.length, decode).term() : pending.signal.reason;
@@ -344,7 +352,7 @@ export class NodeThread implements Outside {
     if (this.isSystemThread) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node, hasProcesses);
   }
 
-  /** @param connectionId the connection that ended; 0 when there was none */
+  /** @param connectionId the connection that closed, or 0 if there was none */
   onNodeLost(node: Atom, connectionId = 0): void {
     this.#nodes.delete(node);
     this.#wanted.delete(node);
@@ -392,7 +400,8 @@ export class NodeThread implements Outside {
 
   #forwarded(source: number, bytes: number, node: Atom, control: Uint8Array, payload: Uint8Array | null): void {
     const { network } = this;
-    // That thread is about to end its side with `noconnection`: on the next connection the other side would stay.
+    // The source thread is about to end this relation with `noconnection`. If the signal went out on a new connection,
+    // the other node would keep its side of the relation.
     const isVoid = this.mesh.isBehind(source, node) && isOfRelation(control);
     if (source !== 0 && !isVoid) this.farRelations.onOutgoing(source, node, control);
     const hasRoom = isVoid || (network?.sendEncoded(node, control, payload) ?? true);
@@ -402,7 +411,7 @@ export class NodeThread implements Outside {
 
   // Lost threads
 
-  /** A thread ended, with that reason for its processes. Resolves when every link and monitor to them has fired. */
+  /** Handles a lost thread. Resolves when all links and monitors to its processes have fired with `reason`. */
   threadLost(thread: number, reason: unknown): Promise<void> {
     const detach = this.mesh.threads.includes(thread) ? () => this.mesh.detach(thread) : null;
     return this.#losses.onEnded(thread, reason, detach);
@@ -411,7 +420,8 @@ export class NodeThread implements Outside {
   #answerForDead(thread: number, signal: Signal): void {
     const answer = (): void => answerForDead(this.scheduler, signal);
     const watched = signal.kind === 'link' || signal.kind === 'monitor' ? signal.to : null;
-    // not for one that had ended before: the main thread, which tells of the loss, may be busy
+    // If the process died with its thread, wait until the loss is reported. If it exited earlier, reply now, because
+    // the main thread, which reports the loss, may be busy.
     if (isPid(watched) && (this.isAlive(watched) || this.#placer.isLost(thread))) this.#losses.whenLost(thread, answer);
     else answer();
   }
@@ -432,7 +442,7 @@ export class NodeThread implements Outside {
 // Requests between threads travel in order with the signals. As on the BEAM, an answer about a process therefore
 // reflects everything that the requesting thread sent to it earlier. The answer is undefined if the other thread dies.
 
-/** The questions there are: who answers has a function for each. */
+/** The requests that a thread can make, and their handlers. */
 interface Answers {
   info(pid: Pid): unknown;
   cancelTimer(timer: Ref): void;
@@ -441,23 +451,23 @@ interface Answers {
   setCookie(node: Atom, cookie: string | null): void;
   connecting(): readonly Atom[];
   reserveNames(names: readonly Atom[]): Unreachable;
-  /** The number of a new thread, or a plain error. */
+  /** Resolves to the number of the new thread, or to a `PlainError`. */
   isolate(memoryLimitMb: number | undefined): Promise<unknown>;
   enforceKill(pid: Pid, withinMs?: number, stuckMs?: number): void;
   explain(ref: Ref, error: unknown): void;
-  /** `id` is the asking thread's name for this piece of work. */
+  /** The requesting thread chooses `id`, and uses it to abort the call. */
   offload(id: Ref, work: unknown): Promise<unknown>;
   abort(id: Ref): void;
 }
 
 type Name = keyof Answers;
 
-/** A question by its name, and what it is about. */
+/** Builds a request from its name and arguments. */
 function ask<N extends Name>(name: N, ...about: Parameters<Answers[N]>): readonly unknown[] {
   return tuple(nameAtom(name), ...about);
 }
 
-/** Undefined for a question that there is not. */
+/** Runs the handler of a request. Resolves to undefined for an unknown request. */
 async function answerTo(question: unknown, answers: Answers): Promise<unknown> {
   if (!isTuple(question)) return undefined;
   const [what, ...about] = question;
@@ -470,12 +480,12 @@ interface Open {
   resolve(answer: unknown): void;
 }
 
-/** The questions that are not answered yet. */
+/** The requests of this thread that are waiting for a reply. */
 class OpenQuestions {
   readonly #open = new Map<number, Open>();
   #count = 0;
 
-  /** @param send sends the question under this number; false when there is no such thread */
+  /** @param send sends the request with this ID, and returns false if the thread does not exist */
   ask(thread: number, send: (id: number) => boolean): Promise<unknown> {
     this.#count = (this.#count + 1) >>> 0;
     const id = this.#count;
@@ -497,7 +507,10 @@ class OpenQuestions {
 }
 
 const NOCONNECTION = nameAtom('noconnection');
-/** One whose port is open for longer waits for the system, as in `execSync`, and runs no code after that. */
+/**
+ * How long to wait for an ended thread's port to close. After that, the thread is blocked in a system call such as
+ * `execSync`, and will run no more code.
+ */
 const CLOSE_MS = 1000;
 
 interface Loss {
@@ -506,7 +519,7 @@ interface Loss {
   readonly done: (() => void)[];
 }
 
-/** A thread is lost when all that it had sent has come, and it is known why it ended: either may be first. */
+/** Reports a thread as lost once its port has closed and its exit reason is known. Either can happen first. */
 class ThreadLosses {
   readonly #losses = new Map<number, Loss>();
   readonly #onLost: (thread: number, reason: unknown) => void;
@@ -515,7 +528,7 @@ class ThreadLosses {
     this.#onLost = onLost;
   }
 
-  /** Resolves after `onLost`. `detach` closes the port to it; null: there is none. */
+  /** Resolves after `onLost` has run. `detach` closes the port to the thread, and is null if there is no port. */
   onEnded(thread: number, reason: unknown, detach: (() => void) | null): Promise<void> {
     return new Promise((resolve) => {
       const loss = this.#lossOf(thread);
@@ -536,7 +549,7 @@ class ThreadLosses {
     for (const done of loss.done) done();
   }
 
-  /** Not while its loss is still to be told: until then its processes have their links and names. */
+  /** Runs `then` after a pending loss is reported. Until then, the thread's processes keep their links and names. */
   whenLost(thread: number, then: () => void): void {
     const loss = this.#losses.get(thread);
     if (loss === undefined) then();
@@ -550,7 +563,7 @@ class ThreadLosses {
   }
 }
 
-/** Whoever waits for a thread that is not there gets what a dead process gives. */
+/** Replies to a signal for a thread that does not exist, as if its target were a dead process. */
 function answerForDead(scheduler: Scheduler, signal: Signal): void {
   if (signal.kind === 'link') {
     scheduler.route(signal.from, { kind: 'linkExit', from: signal.to, to: signal.from, reason: Exit.noproc });

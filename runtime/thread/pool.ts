@@ -1,7 +1,6 @@
 /**
- * The worker threads of a node, owned by piscina or by what stands in for it: one long-lived task per thread. Knows
- * which thread runs which task, ends threads, and says when one is gone and why; putting a new one in its place is the
- * node's decision.
+ * Runs a node's worker threads, each as one long-lived task of piscina or its substitute. The pool terminates threads
+ * on request and reports when and why a thread has ended. The node decides whether to replace it.
  */
 import type { TransferListItem } from 'node:worker_threads';
 import { realEnv } from '../env.ts';
@@ -10,21 +9,21 @@ import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
 import { ENDED_IN_ORDER, type ThreadTask } from './control.ts';
 
-/** Threads that run a function, as piscina has them. */
+/** The subset of piscina's interface that the node uses. */
 export interface Workers {
   run(task: unknown, options: { signal: AbortSignal; transferList?: TransferListItem[] }): Promise<unknown>;
   destroy(): Promise<void>;
 }
 
 export interface WorkersOptions {
-  /** URL of the module whose default export runs in each. */
+  /** The URL of the module whose default export each thread runs. */
   readonly entry: string;
-  /** Started at once. One that ends is not replaced before there is a task. */
+  /** The number of threads to start immediately. A thread that ends is replaced only when there is a task for it. */
   readonly firstThreads: number;
   readonly maxThreads: number;
-  /** When a thread with nothing to do ends. */
+  /** How long an idle thread is kept. */
   readonly idleMs: number;
-  /** Most that the JavaScript heap of a thread may grow to, in megabytes. */
+  /** The heap limit of each thread, in megabytes. */
   readonly memoryLimitMb?: number | undefined;
 }
 
@@ -32,15 +31,15 @@ export type OpenWorkers = (options: WorkersOptions) => Workers;
 
 export interface ThreadPoolOptions {
   readonly open: OpenWorkers;
-  /** The module that runs in each worker: a file URL. */
+  /** The file URL of the module that each thread runs. */
   readonly entry: string;
-  /** Most that the JavaScript heap of a thread may grow to, in megabytes. */
+  /** The heap limit of each thread, in megabytes. */
   readonly memoryLimitMb?: number | undefined;
-  /** A thread ended that nobody asked to stop. `reason` is the exit reason of its processes. */
+  /** Called when a thread ends unexpectedly. `reason` is the exit reason of its processes. */
   onLost(thread: number, reason: unknown, error: unknown): void;
 }
 
-/** How long Node has to say why a thread has ended. */
+/** How long to wait for Node.js to report why a thread has ended. */
 const WHY_MS = 3000;
 const UNTOLD = new Error(
   'worker terminated by an exit or out of memory, and was held up by a file, an exit listener or the like',
@@ -48,7 +47,7 @@ const UNTOLD = new Error(
 
 interface Running {
   readonly abort: AbortController;
-  /** Of calls under way. A race with the thread's end would keep every answer until then. */
+  /** Rejects the calls in flight. `Promise.race` with the thread's end would retain every result until that end. */
   readonly rejects: Set<(error: Error) => void>;
   killed: boolean;
   stopping: boolean;
@@ -81,14 +80,14 @@ export class ThreadPool {
     });
   }
 
-  /** With workers of its own: where one could not start, as without free file handles, piscina starts no more. */
+  /** Uses a new pool for each thread, because piscina starts no more threads after one has failed to start. */
   async #run(task: ThreadTask, signal: AbortSignal): Promise<void> {
     const { open, entry, memoryLimitMb } = this.#options;
     const workers = open({ entry, firstThreads: 1, maxThreads: 1, idleMs: Infinity, memoryLimitMb });
     this.#workers.add(workers);
     try {
       const transferList = [task.control, ...task.ports.map(([, port]) => port)];
-      // piscina takes a null that nobody caught for no error
+      // Piscina treats an uncaught `null` as success.
       if ((await workers.run(task, { signal, transferList }).catch(asError)) !== ENDED_IN_ORDER) asError(null);
     } finally {
       void this.#destroy(workers);
@@ -96,11 +95,11 @@ export class ThreadPool {
   }
 
   async #destroy(workers: Workers): Promise<void> {
-    // it rejects with the error of a thread that fails meanwhile
+    // `destroy` rejects if a thread fails in the meantime.
     if (this.#workers.delete(workers)) await workers.destroy().catch(() => undefined);
   }
 
-  /** Settles as `call` does, or rejects with `thread_ended` when the thread ends first. */
+  /** Settles like `call`, but rejects with `thread_ended` if the thread ends first. */
   call<T>(thread: number, call: Promise<T>): Promise<T> {
     const running = this.#running.get(thread);
     if (running === undefined) return Promise.reject(createEndedError(thread));
@@ -110,7 +109,7 @@ export class ThreadPool {
     });
   }
 
-  /** Terminates a thread, whatever it is doing. Its processes exit `killed`. */
+  /** Terminates a thread even if it is blocked. Its processes exit with `killed`. */
   kill(thread: number): void {
     const running = this.#running.get(thread);
     if (running === undefined) return;
@@ -118,13 +117,16 @@ export class ThreadPool {
     running.abort.abort();
   }
 
-  /** It exits, or its ports have closed. Node may tell that only when the system has done all it was asked for. */
+  /**
+   * Called when a thread is exiting or its ports have closed. Node.js may not report the exit until the thread's
+   * pending system calls finish, so the wait is limited.
+   */
   onEnding(thread: number): void {
     const running = this.#running.get(thread);
     if (running !== undefined) realEnv.setTimer(WHY_MS, () => running.abort.abort(UNTOLD), true);
   }
 
-  /** The end of this thread is asked for, not a loss. */
+  /** Marks the end of a thread as intended, so that it is not reported as a loss. */
   expectEnd(thread: number): void {
     const running = this.#running.get(thread);
     if (running !== undefined) running.stopping = true;
@@ -147,7 +149,7 @@ function createEndedError(thread: number, cause?: unknown): QuorateError {
   return runtimeError(why.endsWith('uv_cwd') ? 'working_directory_deleted' : 'thread_failed', { thread, why }, cause);
 }
 
-/** Why a thread ended, in a word or a line: an error's code or message. */
+/** Describes why a thread ended, using the error's code and message. */
 function describeEnd(cause: unknown): string {
   if (cause === undefined) return 'its task returned';
   const code = cause instanceof Error && (cause as { code?: unknown }).code;

@@ -1,4 +1,4 @@
-/** The first byte of each record between threads; records.ts says what follows. */
+/** The first byte of each record between threads. records.ts describes the formats. */
 
 export const SIGNAL = 1;
 export const FORWARD = 2;

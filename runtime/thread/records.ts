@@ -1,27 +1,26 @@
 /**
- * The records that go between the threads of a node, as the mesh writes them.
+ * Encodes the records that the mesh sends between the threads of a node.
  *
- * A batch is a sequence of records: kind (8 bits), then
- * - MESSAGE: id and serial of the receiver (32 bits each), the message; ALIAS: the alias's three words (32 bits each),
- *   the message. Nearly all records are these; their pids and references are of this node, and
- *   whoever sent does not matter to the receiver;
- * - CALL_MONITOR: id and serial of the caller and of the server, then the three words of the reference;
- * - SIGNAL, for all other signals, and for messages with which something goes along (process/tracing.ts): the control
- *   tuple, and its payload if it has one;
- * - REMOTE (from the system thread, of another node): length and number of the connection (32 bits each), 0, or 1
- *   and the name of that node, then as SIGNAL; its payload has not been looked at by anybody yet;
- * - REMOTE_FLOATS: the same from a node where whole floats are marked (`keepFloats`);
- * - FORWARD (to the system thread, for another node): node name as a term, lengths of control and payload (32 bits
- *   each), the bytes of both;
- * - ACCEPTED and, for large messages, ACCEPTED_LARGE (from the system thread): node name, and how many bytes of what
- *   this thread forwarded to it its connection has taken (32 bits);
- * - WATCH (to the system thread): node name; NODE_UP (from it): node name, and 1 if it runs processes;
- * - NODE_LOST: node name and number of the connection that
- *   ended (32 bits); LOSS_SEEN (the answer to that): node name;
- * - MALFORMED (to the system thread): number of the connection (32 bits), then why, as a term;
- * - QUESTION, ANSWER: number of the question (32 bits), then a term.
+ * A batch is a sequence of records. Each record starts with its kind (8 bits). Other numbers have 32 bits unless noted.
  *
- * Messages, payloads of SIGNAL, questions and answers have their length before them (32 bits): see `readSized`.
+ * - MESSAGE: the receiver's ID and serial, and the message.
+ * - ALIAS: the three words of the alias, and the message. Nearly all records are MESSAGE or ALIAS, so these two omit
+ *   the node name and the sender.
+ * - CALL_MONITOR: the ID and serial of the caller and of the server, and the three words of the reference.
+ * - SIGNAL: the control tuple and its payload, if any. It is used for all other signals and for traced messages.
+ * - REMOTE (from the system thread): the length, the connection ID, a flag byte, the node name if the flag is 1, and
+ *   then the control tuple and the payload from the other node. The payload has not been validated.
+ * - REMOTE_FLOATS: like REMOTE, but decoded with `keepFloats`.
+ * - FORWARD (to the system thread): the node name, the lengths of the control tuple and the payload, and their bytes.
+ * - ACCEPTED, ACCEPTED_LARGE (from the system thread): the node name and the number of acknowledged bytes (flow.ts).
+ * - WATCH (to the system thread): the node name.
+ * - NODE_UP (from the system thread): the node name, and 1 if the node runs processes.
+ * - NODE_LOST (from the system thread): the node name and the ID of the closed connection.
+ * - LOSS_SEEN (the reply to NODE_LOST): the node name.
+ * - MALFORMED (to the system thread): the connection ID, and the problem as a term.
+ * - QUESTION, ANSWER: the request ID and a term.
+ *
+ * Messages, SIGNAL payloads, questions and answers are prefixed with their length (see `readSized`).
  */
 import { reportFault } from '../channels.ts';
 import { completeSignal, readControl, signalPayload, writeControl, type PendingSignal } from '../codec/control.ts';
@@ -77,8 +76,8 @@ function writeSized(writer: TermWriter, term: unknown): void {
 export const UNREADABLE: unique symbol = Symbol('unreadable');
 
 /**
- * What one thread writes the next can read, unless the codec has a fault. Peers choose the terms, so such a fault must
- * cost the term, and not the thread with all that is on it.
+ * Reads a length-prefixed term. Only a codec bug can make this fail. Peers control the terms, so such a bug must drop
+ * one term instead of crashing the thread.
  */
 export function readSized(reader: TermReader, node: string): unknown {
   const end = reader.u32() + reader.position;
@@ -92,7 +91,7 @@ export function readSized(reader: TermReader, node: string): unknown {
   }
 }
 
-/** Null: it is dropped. An end is told, and a spawn answered, whatever came with them. */
+/** Returns null if a message is unreadable. Exit signals and spawn requests are kept, with a placeholder payload. */
 export function readSignal(reader: TermReader, node: string): Signal | null {
   const pending = readControl(reader);
   if (pending.payload === null) return pending.signal;
@@ -102,7 +101,7 @@ export function readSignal(reader: TermReader, node: string): Signal | null {
   return completeSignal(pending, pending.payload === 'args' ? [] : 'a reason that could not be read');
 }
 
-/** The control tuple and its payload; returns where the payload begins. */
+/** Writes the control tuple and its payload, and returns the position of the payload. */
 function writeWhole(writer: TermWriter, signal: Signal): number {
   writeControl(writer, signal);
   const middle = writer.position;
@@ -111,15 +110,15 @@ function writeWhole(writer: TermWriter, signal: Signal): number {
   return middle;
 }
 
-/** The connection that a signal came over. */
+/** The connection that a signal arrived on. */
 export interface Origin {
   readonly node: Atom;
   readonly connectionId: number;
 }
 
 /**
- * The control message goes on as it came. Only older forms of exits and DOWNs have their reason in it: there that is
- * written behind, where the newer ones have it.
+ * Writes a signal from another node, reusing the bytes of its control message. Older forms of EXIT and DOWN have the
+ * reason inside the control message, so they are re-encoded with the reason as the payload.
  */
 export function writeRemote(
   writer: TermWriter,
@@ -131,7 +130,7 @@ export function writeRemote(
   writer.u32(0);
   writer.u32(connectionId);
   const start = writer.position;
-  // nearly all name their sender, which the connection has checked
+  // Most signals name their sender, which the connection has verified, so the node name can be omitted.
   if (senderNode(signal) === node) writer.u8(0);
   else {
     writer.u8(1);

@@ -1,6 +1,7 @@
 /**
- * Reports of a worker thread on their way to the thread that started the node, where they are published again: a log or
- * another subscriber sees every thread's. What in a report cannot be sent, or is large, goes as its description.
+ * Forwards the diagnostics reports of a worker thread to the thread that started the node, which publishes them again.
+ * Subscribers there therefore see the reports of all threads. Values that are too large or cannot be sent are replaced
+ * by descriptions.
  */
 import { crashChannel, distChannel, logChannel, subscribe, supervisorChannel, traceChannel } from '../channels.ts';
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
@@ -20,7 +21,7 @@ const CHANNELS = {
   log: logChannel,
 } as const;
 
-/** Hands every report that is published on this thread to `forward`, until the returned function is called. */
+/** Passes every report that is published on this thread to `forward`, until the returned function is called. */
 export function forwardReports(forward: (kind: ReportKind, report: Uint8Array) => void): () => void {
   const stops = (Object.keys(CHANNELS) as ReportKind[]).map((kind) =>
     subscribe<unknown>(CHANNELS[kind], (report) =>
@@ -47,15 +48,15 @@ function shortTerm(term: unknown): unknown {
   return isOversized(term) ? describeValue(term) : term;
 }
 
-/** Publishes a report of another thread here. */
+/** Publishes a report from another thread on this thread. */
 export function publishReport(kind: ReportKind, report: Uint8Array): void {
   CHANNELS[kind].publish(decodeOwn(report) as never);
 }
 
-/** So far down in a report, and in what is said of a process, are the terms. */
+/** The depth at which reports and `ProcessInfo` objects contain application terms. */
 const LEVELS = 2;
 
-/** The value itself, or the same with descriptions of those of its fields that cannot be sent from where they stand. */
+/** Returns a copy of the value in which each field that cannot be sent at its depth is replaced by a description. */
 export function sendable(value: unknown, level: number = 0): unknown {
   try {
     const around = Array.from({ length: level });
@@ -63,7 +64,7 @@ export function sendable(value: unknown, level: number = 0): unknown {
     return around.reduce((outer) => (outer as unknown[])[0], copy);
   } catch {
     if (level === LEVELS) return describeTerm(value);
-    // who reads a report counts on its lists
+    // Arrays must remain arrays, because subscribers iterate over them.
     if (!isTuple(value) && Array.isArray(value)) return (value as unknown[]).map((item) => sendable(item, level + 1));
     const isPlain = typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
     if (!isPlain) return describeTerm(value);

@@ -1,10 +1,12 @@
 /**
- * The registered names of a node with several threads: one table in shared memory, so that registering is atomic and
- * seen everywhere at once, as on the BEAM. A lock word guards it; critical sections take microseconds, so a lock that
- * is held for a second was left by a thread that was terminated inside, and is taken over.
+ * The registered names of a node with several threads. The table is in shared memory, so registration is atomic and
+ * immediately visible to all threads, as on the BEAM.
  *
- * Layout: header of int32 [lock, version, used]; a directory of 4 int32 per slot [name length, name hash, pid id, pid
- * serial]; then 1020 bytes of name per slot. Open addressing with linear probing, removal by shifting back.
+ * A lock word guards the table. Critical sections take microseconds, so a lock that is held for a second must belong to
+ * a terminated thread and is taken over.
+ *
+ * Layout: an int32 header [lock, version, used], then 4 int32 values per slot [name length, name hash, pid ID, pid
+ * serial], then 1020 name bytes per slot. The table uses linear probing with backward-shift deletion.
  */
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
@@ -18,9 +20,9 @@ const HEADER_INTS = 16;
 const SLOTS = 8192;
 const SLOT_INTS = 4;
 const NAME_BYTES = 1020;
-/** Most registered names of a node with several threads. */
+/** The maximum number of registered names on a node with several threads. */
 export const NAMES_MAX = 6000;
-/** With those that are reserved: the store needs some for its stop, and after a crash. */
+/** The limit for reserved names. The store must be able to register them during shutdown and after a crash. */
 const ALL_NAMES_MAX = 7000;
 const LOCK_ABANDONED_MS = 1000;
 const NAMES_AT: number = (HEADER_INTS + SLOTS * SLOT_INTS) * 4;
@@ -38,17 +40,17 @@ export interface SharedNamesOptions {
   readonly shared: SharedArrayBuffer;
   readonly nodeName: Atom;
   readonly creation: number;
-  /** The thread that this view of the table serves. */
+  /** The thread that uses this view of the table. */
   readonly thread: number;
   /** A name whose process is not alive counts as free. */
   isAlive(pid: Pid): boolean;
-  /** Before that is asked: names may be of threads that this one has not heard of yet. */
+  /** Called before `isAlive`, because a name may belong to a thread that this thread has not attached yet. */
   readonly catchUp: (() => void) | undefined;
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
-/** Stands for the empty name, as a length of 0 is a free slot. No text has this byte. */
+/** Encodes the empty name, because a length of 0 marks a free slot. This byte never occurs in UTF-8. */
 const EMPTY = 0xff;
 
 const bytesOf = ({ name }: Atom): Uint8Array => (name === '' ? Uint8Array.of(EMPTY) : encoder.encode(name));
@@ -163,7 +165,7 @@ export class SharedNames implements NameTable {
     }
   }
 
-  /** The lock word is a ticket that differs from time to time, so that the same holder is recognised. */
+  /** Takes the lock. Each acquisition writes a different token, so a waiter can tell if the lock has changed hands. */
   #lock(): number {
     this.#lockCount = (this.#lockCount + 1) & 0xf_ffff;
     const ticket = ((this.#lockCount << THREAD_BITS) | this.#options.thread) + 1;
@@ -190,7 +192,7 @@ export class SharedNames implements NameTable {
     return this.#bytes[from] === EMPTY ? '' : decoder.decode(this.#bytes.slice(from, from + this.#length(slot)));
   }
 
-  /** The slot that has the name, or the free one where it belongs. */
+  /** Returns the slot that contains the name, or the free slot where it belongs. */
   #probe(bytes: Uint8Array, hash: number): number {
     let slot = hash & (SLOTS - 1);
     while (this.#length(slot) !== 0 && !this.#isNamed(slot, bytes, hash)) slot = (slot + 1) & (SLOTS - 1);
@@ -204,7 +206,7 @@ export class SharedNames implements NameTable {
     return true;
   }
 
-  /** The length is written last: a slot half written by a thread that was terminated looks free. */
+  /** The length is written last, so that a slot that a terminated thread left half written appears free. */
   #write(slot: number, bytes: Uint8Array, hash: number, pid: Pid): void {
     const at = HEADER_INTS + slot * SLOT_INTS;
     this.#bytes.set(bytes, NAMES_AT + slot * NAME_BYTES);
@@ -215,7 +217,7 @@ export class SharedNames implements NameTable {
     Atomics.add(this.#ints, VERSION, 1);
   }
 
-  /** Drops the names of the dead. Only those stay behind that another thread registered for a process. */
+  /** Removes the names of dead processes. A name is left behind if it was registered from another thread. */
   #sweep(): void {
     for (let slot = 0; slot < SLOTS; slot++) {
       while (this.#length(slot) !== 0 && !this.#options.isAlive(this.#pidAt(slot))) this.#remove(slot);
@@ -243,7 +245,7 @@ export class SharedNames implements NameTable {
   }
 }
 
-/** FNV-1a, 31 bits. */
+/** The FNV-1a hash, truncated to 31 bits. */
 function hashOf(bytes: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);

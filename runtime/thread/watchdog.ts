@@ -2,9 +2,14 @@
  * Detects unresponsive threads and balances load, using shared memory. Each thread publishes a heartbeat, its
  * utilization and its process count several times a second.
  *
- * Layout, six float64 for each thread: [0] beats, [1] utilisation of the last interval (0 to 1), [2] processes, [3] 1
- * while the watcher finds it stuck, [4] by how many milliseconds a beat was late, until the watcher has seen it,
- * [5] 1 from its loss until another is ready in its place.
+ * The layout has six float64 values for each thread:
+ *
+ * - [0] The number of heartbeats.
+ * - [1] The utilization in the last interval, from 0 to 1.
+ * - [2] The number of processes.
+ * - [3] 1 while the watcher considers the thread blocked.
+ * - [4] The longest heartbeat delay that the watcher has not yet read, in milliseconds.
+ * - [5] 1 from the loss of the thread until its replacement is ready.
  */
 import { measureUtilisation, repeat, type Env, type TimerHandle } from '../env.ts';
 
@@ -20,7 +25,7 @@ export function createVitals(threads: number): SharedArrayBuffer {
   return new SharedArrayBuffer(threads * FIELDS * 8);
 }
 
-/** Lets a thread beat. Returns what stops it. */
+/** Starts the heartbeat of a thread, and returns a function that stops it. */
 export function startBeating(
   env: Env,
   shared: SharedArrayBuffer,
@@ -47,19 +52,19 @@ export function startBeating(
   return () => timer.cancel();
 }
 
-/** A thread did not get to its event loop for long. */
+/** A report that a thread has blocked its event loop for longer than the threshold. */
 export interface LongSchedule {
   readonly thread: number;
-  /** How long so far, or in all. Exact to about a quarter of the threshold. */
+  /** The duration so far, or the total if `ended` is true. It is accurate to about a quarter of the threshold. */
   readonly durationMs: number;
-  /** False when the thread has become stuck just now, true when it goes on again, which may be all that is said. */
+  /** False when the block is detected, and true when the thread resumes. A short block has only the second report. */
   readonly ended: boolean;
 }
 
 export interface WatcherOptions {
   readonly env: Env;
   readonly vitals: SharedArrayBuffer;
-  /** The thread that watches; it notices its own long turns when they are over. */
+  /** The thread that runs the watcher. Its own blocks are detected only after they end. */
   readonly thread: number;
   readonly everyMs: number;
   readonly thresholdMs: number;
@@ -70,11 +75,11 @@ interface Watched {
   beats: number;
   silentMs: number;
   isStuck: boolean;
-  /** When it fell silent, once that is certain. */
+  /** When the heartbeats stopped, or null until more than two intervals have passed without one. */
   sinceMs: number | null;
 }
 
-/** Watches the threads of a node from one of them. */
+/** Watches the heartbeats of a node's worker threads. */
 export class ThreadWatcher {
   readonly #options: WatcherOptions;
   readonly #vitals: Float64Array;
@@ -116,7 +121,7 @@ export class ThreadWatcher {
     this.#lookedAt = now;
     const heldUpMs = sinceMs - everyMs / 2;
     if (heldUpMs >= thresholdMs) onLongSchedule({ thread, durationMs: heldUpMs, ended: true });
-    // A watcher that was late (or a machine that slept) may not hold all that time against the others.
+    // If the watcher itself was late, or the machine was suspended, that time must not count against other threads.
     const countedMs = Math.min(sinceMs, 2 * everyMs);
     for (const [watched, seen] of this.#watched) this.#lookAt(watched, seen, countedMs);
   }
@@ -127,7 +132,7 @@ export class ThreadWatcher {
     if (beats === seen.beats) {
       seen.silentMs += countedMs;
       if (seen.silentMs > 2 * everyMs) seen.sinceMs ??= this.#lookedAt - seen.silentMs;
-      // the turn began up to an interval after the last beat
+      // The block may have started up to one interval after the last heartbeat.
       if (seen.isStuck || seen.silentMs < thresholdMs + everyMs) return;
       seen.isStuck = true;
       this.#vitals[thread * FIELDS + STUCK] = 1;
@@ -144,12 +149,12 @@ export class ThreadWatcher {
   }
 }
 
-/** Where a process goes whose spawner does not care: on each thread in turn, or where there is least to do. */
+/** Chooses a thread for the placements `roundRobin` and `leastLoaded`. */
 export class Placer {
   readonly #vitals: Float64Array;
   /** The threads that processes are placed on. */
   readonly #threads: readonly number[];
-  /** Placed by this thread since the thread there last said how many it has. */
+  /** The number of processes that this thread has placed on each thread since that thread's last heartbeat. */
   readonly #placed = new Map<number, { beats: number; count: number }>();
   #turn = 0;
 
@@ -159,7 +164,7 @@ export class Placer {
     this.#threads = Array.from({ length: last - first + 1 }, (_, index) => first + index);
   }
 
-  /** Not a thread that is away, while there is another. */
+  /** Returns the next thread in turn. A thread that is being replaced is skipped if there is another. */
   roundRobin(): number {
     for (let left = this.#threads.length; ; left--) {
       const thread = this.#threads[this.#turn++ % this.#threads.length] as number;
@@ -167,14 +172,14 @@ export class Placer {
     }
   }
 
-  /** Lost, and another is about to take its place. */
+  /** True if a worker thread was lost and its replacement is not ready yet. */
   readonly isAway = (thread: number): boolean => thread <= (this.#threads.at(-1) as number) && this.isLost(thread);
 
   isLost(thread: number): boolean {
     return this.#vitals[thread * FIELDS + AWAY] === 1;
   }
 
-  /** Not a stuck thread; among those about as busy as the least busy one, the one with the fewest processes. */
+  /** Returns the least busy thread, in steps of 10%, with ties broken by process count. Blocked threads come last. */
   leastLoaded(): number {
     let best = this.#threads[0] as number;
     let bestLoad = Infinity;

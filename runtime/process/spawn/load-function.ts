@@ -1,25 +1,27 @@
 /**
- * Finding what a module exports, by module and name: for spawns by module, offloaded calls and whatever else names its
- * code. The errors name the module: the wrong specifier is the most frequent mistake there, and the thread that failed
- * to load it is often not the one that asked.
+ * Finds an export by module and name, for spawns by module and offloaded calls. The errors name the module, because a
+ * wrong specifier is the most common mistake and the load often fails on another thread than the caller's.
  *
- * What another node names is never loaded, only looked up among what the application registered (`findRegistered`).
+ * A module that another node names is never imported. `findRegistered` only looks it up in the application's table.
  */
 import { messageOf, runtimeError } from '../../errors.ts';
 
-/** A function that can be started by name: gets the process, or the state of an agent, and the arguments. */
+/**
+ * A function that can be called by module and export name. A spawned function receives `self` and then its arguments.
+ * An `Agent` function receives the agent's state instead of `self`.
+ */
 export type PlacedFunction = (...args: never[]) => unknown;
 
-/** What other nodes may start here: module name -> exported name -> function. */
+/** Functions by module name and then by export name, such as `{ jobs: { render } }`. See `NodeOptions.modules`. */
 export type ModuleTable = Readonly<Record<string, Readonly<Record<string, PlacedFunction>>>>;
 
-/** The function of that name that the application registered. */
+/** Returns the function that the application registered under these names, if there is one. */
 export function findRegistered(modules: ModuleTable, module: string, exported: string): PlacedFunction | undefined {
   const found = Object.hasOwn(modules, module) ? modules[module] : undefined;
   return found !== undefined && Object.hasOwn(found, exported) ? found[exported] : undefined;
 }
 
-/** Loads a module by the specifier that a program gave. */
+/** Loads a module by a specifier from the application. */
 export type ModuleLoader = (specifier: string) => Promise<Readonly<Record<string, unknown>>>;
 
 type AnyFunction = (...args: never[]) => unknown;
@@ -36,10 +38,10 @@ const NOT_FOUND: readonly unknown[] = [
 ];
 
 /**
- * A module is loaded unless the application registered one under that name in `modules`.
+ * Returns an exported function. The module is imported unless `modules` has an entry with its name.
  *
- * @throws (rejects) `module_not_found`, `module_failed` (it was found, and threw while it was loaded), `undef`,
- * `badarg` for a relative specifier
+ * @throws (rejects) `module_not_found`, `module_failed` if the module throws while it loads, `undef` if there is no
+ * such function, or `badarg` for a relative specifier
  */
 export async function loadFunction(
   modules: ModuleTable,
@@ -53,7 +55,7 @@ export async function loadFunction(
   throw runtimeError('export_not_function', { operation: what, module, exported });
 }
 
-/** As `loadFunction` for any value. */
+/** Like `loadFunction`, for an export of any type. */
 export async function loadExport(
   modules: ModuleTable,
   load: ModuleLoader,

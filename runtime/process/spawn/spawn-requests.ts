@@ -1,7 +1,7 @@
 /**
- * Spawn requests that a thread's processes made to other threads and nodes and that are not answered yet. The answer
- * sets up this side's half of the link and the monitor before anything of the child's can arrive; the child's side was
- * set up before its first instruction.
+ * Tracks the pending spawn requests of this thread to other threads and nodes. The reply sets up the parent's side of
+ * the link and the monitor before any signal from the child can arrive. The child's side is set up before the child
+ * runs.
  */
 import { fromPlainError, renderError, runtimeError, type PlainError, type QuorateError } from '../../errors.ts';
 import { RUNTIME_ERRORS } from '../../error-messages.ts';
@@ -19,14 +19,14 @@ import { assertFlags } from '../assert-options.ts';
 import { isMonitorOptions, toName } from '../targets.ts';
 import type { MonitorOptions, PlacedSpawnOptions, SpawnRequestOptions, WithMonitor } from '../self.ts';
 
-/** Between threads of one node the module travels as an argument: specifiers are longer than atoms. */
+/** A placeholder module for spawns between threads. The specifier is sent as an argument, as it may not fit an atom. */
 export const THREAD_MODULE: Atom = nameAtom('$thread');
 export const SPAWN: Atom = nameAtom('spawn');
 export const LINK: Atom = nameAtom('link');
 export const MONITOR: Atom = nameAtom('monitor');
 export const NOTSUP: Atom = nameAtom('notsup');
 export const BADOPT: Atom = nameAtom('badopt');
-/** It is the group leader of what is spawned on other nodes. */
+/** This process is the group leader of the processes that this node spawns on other nodes. */
 export const NET_KERNEL: Atom = nameAtom('net_kernel');
 const SPAWN_REPLY = atom('spawn_reply');
 const OK = atom('ok');
@@ -34,7 +34,7 @@ const ERROR = atom('error');
 const REPLIES: readonly unknown[] = ['yes', 'no', 'errorOnly', 'successOnly'];
 
 export const PLACEMENTS: readonly unknown[] = ['caller', 'system', 'roundRobin', 'leastLoaded'];
-/** Less than this a thread cannot even start with. */
+/** A thread cannot start with a smaller heap. */
 const MEMORY_LIMIT_MB_MIN = 16;
 
 interface Requester extends Ways, Refs {
@@ -42,14 +42,16 @@ interface Requester extends Ways, Refs {
   whereis(name: Atom): Pid | undefined;
 }
 
-/** Who wants what, and what becomes of the result. */
+/** A spawn request, and the callback for its result. */
 export interface Wanted {
   readonly process: ProcessState;
   readonly ref: Ref;
   readonly what: string;
   readonly link: boolean;
   readonly monitor: MonitorOptions | undefined;
-  /** The pid, with everything set up, or why there is none; `error` says more where that is known. */
+  /**
+   * Called with the pid after the link and monitor are set up, or with a failure code and possibly a detailed error.
+   */
   settle(result: Pid | Atom, error?: QuorateError): void;
 }
 
@@ -66,13 +68,16 @@ export class SpawnRequests {
     this.#scheduler = scheduler;
   }
 
-  /** Not counting those of who was killed, or has failed: his thread may have to go, with its sockets. */
+  /**
+   * True if a request is pending. Requests of killed or failed processes do not count, so that their isolated thread
+   * can end and close its sockets.
+   */
   get isAwaited(): boolean {
     for (const { process } of this.#pending.values()) if (!process.isCutShort) return true;
     return false;
   }
 
-  /** @throws `not_sendable` for arguments that cannot travel */
+  /** @throws `not_sendable` if an argument cannot be sent */
   send(
     wanted: Wanted,
     place: number | Atom,
@@ -108,12 +113,11 @@ export class SpawnRequests {
     }
   }
 
-  /** `from`: the other node that answers; null: this one does, also for a place that cannot. */
+  /** `from` is the node that replied. It is null if this node replied, possibly on behalf of an unreachable target. */
   onReply(reply: SpawnReplySignal, from: Atom | null): void {
     const { ref, result } = reply;
     const pending = this.#pending.get(this.#scheduler.countOf(ref));
-    // Whoever asked was on the thread that this one replaces, or has been told that the spawn failed; or nobody asked
-    // there.
+    // The reply is unexpected: the request came from this thread's predecessor, has already failed, or went elsewhere.
     if (pending === undefined || (from !== null && from !== pending.place)) return disown(this.#scheduler, reply);
     this.#pending.delete(this.#scheduler.countOf(ref));
     if (!pending.process.alive) disown(this.#scheduler, reply, pending.process.exitReason);
@@ -121,7 +125,7 @@ export class SpawnRequests {
     pending.settle(result, pending.refusal);
   }
 
-  /** What the other thread has to say about the refusal that follows. */
+  /** Stores the detailed error that another thread sends ahead of its failure reply. */
   explain(ref: Ref, error: PlainError): void {
     const pending = this.#pending.get(this.#scheduler.countOf(ref));
     if (pending !== undefined) pending.refusal = fromPlainError(error);
@@ -133,7 +137,7 @@ export class SpawnRequests {
     if (monitor !== undefined) relations.adoptMonitor(process, ref, child, monitor);
   }
 
-  /** A thread or a node is gone: what was asked of it is not answered any more. */
+  /** Fails the pending requests to a lost thread or node with `noconnection`. */
   onLost(place: number | Atom): void {
     for (const [count, pending] of this.#pending) {
       if (pending.place !== place) continue;
@@ -143,7 +147,7 @@ export class SpawnRequests {
   }
 }
 
-/** The child is linked to, or monitored by, nobody: it is told as it would have been had the other side died later. */
+/** Sends a new child whose parent is gone the signals that it would have received if the parent had exited later. */
 export function disown(
   scheduler: Ways,
   { ref, to, linked, monitored, result }: SpawnReplySignal,
@@ -154,7 +158,7 @@ export function disown(
   if (monitored) scheduler.route(result, { kind: 'demonitor', from: to, to: result, ref });
 }
 
-/** Puts the answer to `spawnRequest` into the mailbox, as far as it was wanted. */
+/** Delivers the reply to `spawnRequest`, unless the `reply` option suppresses it. */
 export function deliverReply(process: ProcessState, ref: Ref, options: SpawnRequestOptions, result: Pid | Atom): void {
   const { reply = 'yes' } = options;
   const made = isPid(result);
@@ -163,7 +167,7 @@ export function deliverReply(process: ProcessState, ref: Ref, options: SpawnRequ
   process.deliver(tuple(tag, ref, made ? OK : ERROR, result));
 }
 
-/** @throws `badarg` */
+/** @throws `badarg` if an argument or a placement option is invalid */
 export function assertRequest(module: unknown, exported: unknown, args: unknown, options: PlacedSpawnOptions): void {
   if (typeof module !== 'string' || typeof exported !== 'string' || !Array.isArray(args)) {
     throw invalidArgument(
@@ -189,7 +193,7 @@ export const PLACED_SPAWN: Readonly<Record<keyof (PlacedSpawnOptions & WithMonit
   monitor: true,
 };
 
-/** A request with an option that does not exist is answered, with `badopt`, where a spawn throws. */
+/** `spawnRequest` replies with `badopt` to an unknown option, whereas `spawn` rejects with `badarg`. */
 export function hasKnownOptions(options: SpawnRequestOptions): boolean {
   const { monitor, reply } = options;
   for (const name in options) if (!(name in PLACED_SPAWN) && name !== 'reply' && name !== 'replyTag') return false;

@@ -45,7 +45,7 @@ import {
 const BADARG = nameAtom('badarg');
 const REPLY = nameAtom('reply');
 
-/** What `spawnMonitor` needs besides the pid. */
+/** The new process, and the reference of its monitor if one was requested. */
 interface Started {
   readonly pid: Pid;
   readonly ref: Ref;
@@ -63,7 +63,7 @@ interface Nursery extends Ways, Refs {
   terminate(process: ProcessState, reason: unknown): void;
 }
 
-/** As long as a thread has to start. */
+/** How long a spawn waits for a replacement thread. It equals the start timeout of a thread. */
 const AWAY_MS_MAX = 30_000;
 const AWAY_LOOK_MS = 10;
 
@@ -72,13 +72,13 @@ export class Spawner {
   readonly #modules: ModuleTable;
   readonly #load: ModuleLoader;
   readonly #requests: SpawnRequests;
-  /** The thread for a placement; set by the node. */
+  /** Chooses the thread for a placement. `NodeThread` sets it. */
   place: (placement: Placement | undefined) => number;
-  /** Is that thread being replaced? Set by the node. */
+  /** Whether a thread is lost and its replacement is not ready yet. `NodeThread` sets it. */
   isAway: (thread: number) => boolean = () => false;
-  /** Has another thread ever asked for a process here? */
+  /** True once another thread has requested a spawn on this thread. */
   wasAsked = false;
-  /** Spawns that wait for a thread or a module. */
+  /** The number of spawns that are waiting for a thread or a module. */
   #waitingCount = 0;
 
   constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = importModule) {
@@ -89,13 +89,13 @@ export class Spawner {
     this.place = (placement) => (typeof placement === 'number' ? placement : scheduler.thread);
   }
 
-  /** No spawn is under way: those do not end with who has asked. */
+  /** True if no spawn is in flight. A spawn continues even if its requester exits. */
   get isIdle(): boolean {
     return this.#waitingCount === 0 && !this.#requests.isAwaited;
   }
 
   /**
-   * Starts a process and resolves to it; with `monitor`, `ref` is the monitor.
+   * Starts a process and resolves to its pid. With the `monitor` option, `ref` is the monitor's reference.
    *
    * @throws (rejects) `badarg`, `notsup`, `module_not_found`, `undef`, `noconnection`, `not_sendable`
    */
@@ -113,7 +113,7 @@ export class Spawner {
     return new Promise((resolve, reject) => {
       const what = `${module} ${exported}`;
       const settle = (result: Pid | Atom, error?: QuorateError): void => {
-        // who has asked hears of the pid before a receive beside him gets mail from it
+        // The requester must get the pid before a concurrent `receive` gets a message from the child.
         process.resumeLater();
         if (isPid(result)) resolve({ pid: result, ref });
         else reject(error ?? createSpawnError(what, result));
@@ -123,7 +123,7 @@ export class Spawner {
     });
   }
 
-  /** The same without waiting: the answer comes as a message, under the reference that is returned. */
+  /** Like `start`, but returns a reference immediately. The result arrives as a message with that reference. */
   request(
     process: ProcessState,
     module: string,
@@ -190,7 +190,10 @@ export class Spawner {
     wanted.settle(pid);
   }
 
-  /** A supervisor whose child died with its thread would use up its restarts in no time. */
+  /**
+   * Waits for a lost thread to be replaced. If spawns failed instead, a supervisor whose child died with the thread
+   * would reach its restart limit immediately.
+   */
   async #whenBack(thread: number, process: ProcessState): Promise<void> {
     for (let leftMs = AWAY_MS_MAX; leftMs > 0 && process.alive && this.isAway(thread); leftMs -= AWAY_LOOK_MS)
       await sleep(this.#scheduler.env, AWAY_LOOK_MS);
@@ -210,9 +213,7 @@ export class Spawner {
     this.#scheduler.onLessWork?.();
   }
 
-  /**
-   * Somebody on another node wants a process here: only of a function that the application registered. Always answered.
-   */
+  /** Handles a spawn request from another node. Only functions that the application registered can be spawned. */
   onForeignRequest(signal: SpawnRequestSignal): void {
     const { module, fn, args } = signal;
     const found = this.registered(module.name, fn.name);
@@ -222,7 +223,7 @@ export class Spawner {
     else this.#answer(signal, this.#beginRequested(signal, found, fn.name, args, undefined));
   }
 
-  /** Somebody on another thread of this node wants a process here. Always answered. */
+  /** Handles a spawn request from another thread of this node. It always sends a reply. */
   async onRequest(signal: SpawnRequestSignal): Promise<void> {
     const [module, exported, args, name, isByLibrary] = signal.args as [string, string, unknown[], Atom?, boolean?];
     this.wasAsked = true;
@@ -230,7 +231,7 @@ export class Spawner {
     try {
       const fn = await this.loadFunction(module, exported, 'spawn');
       const pid = this.#beginRequested(signal, fn, exported, args, name);
-      // what the store puts on another thread may be a singleton, which is called before anybody else gets here
+      // A process that the library spawns may be a singleton, which can be called before other code marks it.
       if (isByLibrary === true) revived.add(pid);
       this.#answer(signal, pid);
     } catch (error) {
@@ -255,7 +256,7 @@ export class Spawner {
       if (wants(signal.options, LINK)) relations.onLink(signal.from, made.pid);
       if (wants(signal.options, MONITOR)) relations.onMonitor(signal.from, made.pid, signal.ref);
     };
-    // The answer leaves before its first instruction, which may be an endless loop.
+    // Send the reply before the process starts, because the process may never yield.
     const begin = (made: Resident): void => this.#scheduler.env.yieldTurn(() => this.#scheduler.begin(made));
     return this.#begin(fn, called, args, name, relate, begin);
   }
@@ -297,15 +298,15 @@ export class Spawner {
     });
   }
 
-  /** The function of that name that the application registered on this thread, for what another node names. */
+  /** Looks up a function that another node named. Only the modules registered on this thread are searched. */
   registered(module: string, exported: string): PlacedFunction | undefined {
     return findRegistered(this.#modules, module, exported);
   }
 
   /**
-   * For what this node names itself. `what` begins the message of an error.
+   * Loads a function that this node named. `operation` is the prefix of error messages.
    *
-   * @throws (rejects) as the function of that name
+   * @throws (rejects) `module_not_found`, `module_failed`, `undef`, `badarg`
    */
   loadFunction(module: string, exported: string, what: string): Promise<PlacedFunction> {
     return loadFunction(this.#modules, this.#load, module, exported, what);
@@ -316,7 +317,7 @@ export class Spawner {
   }
 }
 
-/** Whether an option list has the option, plain or as `{Option, Value}`. */
+/** Whether the list contains the option, either alone or as `{Option, Value}`. */
 function wants(options: readonly unknown[], option: Atom): boolean {
   return options.some((given) => given === option || (isTuple(given) && given[0] === option));
 }
@@ -335,7 +336,7 @@ const oneOf =
   (value) =>
     isAtom(value) && names.includes(value.name);
 
-/** What is inside of the list of a monitor is the business of the node that asks. */
+/** The validators of spawn options. The list of monitor options is validated by the requesting node. */
 const VALUES: ReadonlyMap<string, Check> = new Map([
   ['monitor', Array.isArray],
   ['reply', oneOf('yes', 'no', 'error_only', 'success_only')],
