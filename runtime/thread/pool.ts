@@ -42,7 +42,7 @@ export interface ThreadPoolOptions {
 /** How long to wait for Node.js to report why a thread has ended. */
 const WHY_MS = 3000;
 const UNTOLD = new Error(
-  'worker terminated by an exit or out of memory, and was held up by a file, an exit listener or the like',
+  'worker terminated (it exited or ran out of memory), but pending I/O or an exit listener blocked its shutdown',
 );
 
 interface Running {
@@ -139,7 +139,7 @@ export class ThreadPool {
 }
 
 function asError(thrown: unknown): never {
-  throw thrown ?? new Error(`worker terminated by a throw of ${String(thrown)}`);
+  throw thrown ?? new Error(`worker terminated by an uncaught ${String(thrown)}`);
 }
 
 function createEndedError(thread: number, cause?: unknown): QuorateError {

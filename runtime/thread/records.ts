@@ -98,7 +98,7 @@ export function readSignal(reader: TermReader, node: string): Signal | null {
   const payload = readSized(reader, node);
   if (payload !== UNREADABLE) return completeSignal(pending, payload);
   if (pending.payload === 'message') return null;
-  return completeSignal(pending, pending.payload === 'args' ? [] : 'a reason that could not be read');
+  return completeSignal(pending, pending.payload === 'args' ? [] : 'the exit reason could not be read');
 }
 
 /** Writes the control tuple and its payload, and returns the position of the payload. */
