@@ -11,14 +11,13 @@ import { isOutOfHandles } from '../transport/transport.ts';
 const NEEDED = 4;
 
 /** Call this before a dynamic import. @throws `system_limit` if too few file descriptors are free */
-export function assertFreeHandles(what: string): void {
+export function assertFreeHandles(operation: string): void {
   const handles: number[] = [];
   try {
     while (handles.length < NEEDED) handles.push(openSync(devNull, 'r'));
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    if (isOutOfHandles(code.toLowerCase()))
-      throw runtimeError('too_many_open_files', { operation: what, why: code }, error);
+    if (isOutOfHandles(code.toLowerCase())) throw runtimeError('too_many_open_files', { operation, why: code }, error);
   } finally {
     for (const handle of handles) closeSync(handle);
   }

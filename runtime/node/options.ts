@@ -172,47 +172,47 @@ const TLS: Readonly<Record<keyof TlsOptions, true>> = {
 };
 
 /** `operation` is the name of the public function, for error messages. */
-export function assertNodeOptions(options: NodeOptions, of = 'LocalNode.start'): void {
-  assertKnown(options, NODE_OPTIONS, of);
-  assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], of);
-  assertPlaces(of, options);
+export function assertNodeOptions(options: NodeOptions, operation = 'LocalNode.start'): void {
+  assertKnown(options, NODE_OPTIONS, operation);
+  assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], operation);
+  assertPlaces(operation, options);
   const { name, cookie, threads = 1, env, transport } = options;
   if (!Number.isInteger(threads) || threads < 0 || threads >= THREADS_MAX) {
-    throw invalidArgument(of, 'threads', `a whole number from 0 to ${THREADS_MAX - 1}`, threads);
+    throw invalidArgument(operation, 'threads', `a whole number from 0 to ${THREADS_MAX - 1}`, threads);
   }
   if (name !== undefined && (typeof cookie !== 'string' || cookie === '')) {
-    throw invalidType(of, 'cookie', 'a non-empty string that all nodes share', cookie);
+    throw invalidType(operation, 'cookie', 'a non-empty string that all nodes share', cookie);
   }
   if (threads > 0 && (env !== undefined || transport !== undefined)) {
     throw runtimeError('option_requires', {
-      operation: of,
+      operation,
       argument: env === undefined ? 'transport' : 'env',
       requires: 'threads: 0',
     });
   }
   if (options.tls !== undefined && transport !== undefined) {
-    throw runtimeError('conflicting_options', { operation: of, argument: 'tls', other: 'transport' });
+    throw runtimeError('conflicting_options', { operation, argument: 'tls', other: 'transport' });
   }
-  assertKnown(options.limits, LIMITS, `${of}: limits`);
+  assertKnown(options.limits, LIMITS, `${operation}: limits`);
   for (const [limit, value] of Object.entries(options.limits ?? {})) {
     if (typeof value !== 'number' || !(value > 0)) {
-      throw invalidArgument(of, `limits.${limit}`, 'a positive number', value);
+      throw invalidArgument(operation, `limits.${limit}`, 'a positive number', value);
     }
   }
-  assertThreadOptions(of, options);
-  assertLogger(options.logger, of);
+  assertThreadOptions(operation, options);
+  assertLogger(options.logger, operation);
   if (options.epmd === false && !options.listen?.port) {
     throw runtimeError('option_requires', {
-      operation: of,
+      operation,
       argument: 'epmd: false',
       requires: 'the same listen.port on all nodes',
     });
   }
   if (options.resolve !== undefined && typeof options.resolve !== 'function') {
-    throw invalidArgument(of, 'resolve', 'a function', options.resolve);
+    throw invalidArgument(operation, 'resolve', 'a function', options.resolve);
   }
   if (options.epmd !== undefined && options.resolve !== undefined) {
-    throw runtimeError('conflicting_options', { operation: of, argument: 'epmd', other: 'resolve' });
+    throw runtimeError('conflicting_options', { operation, argument: 'epmd', other: 'resolve' });
   }
 }
 
@@ -223,69 +223,76 @@ export function assertHost(operation: string, argument: string, host: unknown): 
 }
 
 /** The errors show only the type of a value, because the value may be a secret. */
-function assertTls(of: string, tls: TlsOptions): void {
-  assertKnown(tls, TLS, `${of}: tls`);
-  assertFlags(tls, ['verifyHost'], `${of}: tls`);
+function assertTls(operation: string, tls: TlsOptions): void {
+  assertKnown(tls, TLS, `${operation}: tls`);
+  assertFlags(tls, ['verifyHost'], `${operation}: tls`);
   for (const part of ['cert', 'key', 'ca'] as const) {
     const given: unknown = tls[part];
-    if (given == null)
-      throw runtimeError('option_requires', { operation: of, argument: 'tls', requires: `tls.${part}` });
-    if (Array.isArray(given)) throw invalidType(of, `tls.${part}`, 'one PEM string or path', given);
+    if (given == null) throw runtimeError('option_requires', { operation, argument: 'tls', requires: `tls.${part}` });
+    if (Array.isArray(given)) throw invalidType(operation, `tls.${part}`, 'one PEM string or path', given);
   }
-  if (typeof (tls.passphrase ?? '') !== 'string') throw invalidType(of, 'tls.passphrase', 'a string', tls.passphrase);
+  if (typeof (tls.passphrase ?? '') !== 'string')
+    throw invalidType(operation, 'tls.passphrase', 'a string', tls.passphrase);
 }
 
-function assertPlaces(of: string, { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
-  assertKnown(listen, { host: true, port: true }, `${of}: listen`);
-  if (epmd !== false) assertKnown(epmd, EPMD, `${of}: epmd`);
-  if (tls !== undefined) assertTls(of, tls);
-  assertHost(of, 'listen.host', listen.host);
-  if (epmd !== false) assertHost(of, 'epmd.host', epmd?.host);
+function assertPlaces(operation: string, { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
+  assertKnown(listen, { host: true, port: true }, `${operation}: listen`);
+  if (epmd !== false) assertKnown(epmd, EPMD, `${operation}: epmd`);
+  if (tls !== undefined) assertTls(operation, tls);
+  assertHost(operation, 'listen.host', listen.host);
+  if (epmd !== false) assertHost(operation, 'epmd.host', epmd?.host);
   const { port } = listen;
   if (port !== undefined && (!Number.isInteger(port) || port < 0 || port > 65_535)) {
-    throw invalidArgument(of, 'listen.port', 'a port from 0 to 65535', port);
+    throw invalidArgument(operation, 'listen.port', 'a port from 0 to 65535', port);
   }
   for (const name of ['netTicktimeMs', 'silenceMs'] as const) {
     const ms: unknown = times[name];
-    if (ms !== undefined && !(typeof ms === 'number' && ms > 0)) throw invalidArgument(of, name, 'a number > 0', ms);
+    if (ms !== undefined && !(typeof ms === 'number' && ms > 0))
+      throw invalidArgument(operation, name, 'a number > 0', ms);
   }
-  assertOptions(modules, `${of}: modules`);
+  assertOptions(modules, `${operation}: modules`);
   for (const [name, exported] of Object.entries(modules)) {
     const isModule = typeof (exported as unknown) === 'object' && (exported as unknown) !== null;
-    if (!isModule) throw invalidType(of, `modules.${name}`, 'an object of functions', exported);
+    if (!isModule) throw invalidType(operation, `modules.${name}`, 'an object of functions', exported);
     for (const [fn, value] of Object.entries(exported)) {
-      if (typeof (value as unknown) !== 'function') throw invalidType(of, `modules.${name}.${fn}`, 'a function', value);
+      if (typeof (value as unknown) !== 'function')
+        throw invalidType(operation, `modules.${name}.${fn}`, 'a function', value);
     }
   }
 }
 
 function assertThreadOptions(
-  of: string,
+  operation: string,
   { threads = 1, placement, offloadThreads, longScheduleMs, ...more }: NodeOptions,
 ): void {
   const isThread = Number.isInteger(placement) && (placement as number) >= 0 && (placement as number) <= threads;
   if (placement !== undefined && !isThread && !PLACEMENTS.includes(placement)) {
-    throw invalidArgument(of, 'placement', `${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}`, placement);
+    throw invalidArgument(
+      operation,
+      'placement',
+      `${PLACEMENTS.join(', ')} or a thread from 0 to ${threads}`,
+      placement,
+    );
   }
   if (offloadThreads !== undefined && (!Number.isInteger(offloadThreads) || offloadThreads < 1)) {
-    throw invalidArgument(of, 'offloadThreads', 'a whole number >= 1', offloadThreads);
+    throw invalidArgument(operation, 'offloadThreads', 'a whole number >= 1', offloadThreads);
   }
   if (longScheduleMs !== undefined && !(longScheduleMs >= 10)) {
-    throw invalidArgument(of, 'longScheduleMs', 'a number >= 10', longScheduleMs);
+    throw invalidArgument(operation, 'longScheduleMs', 'a number >= 10', longScheduleMs);
   }
   const { threadMemoryLimitMb: limitMb } = more;
   if (limitMb !== undefined && (!Number.isInteger(limitMb) || limitMb < 16)) {
-    throw invalidArgument(of, 'threadMemoryLimitMb', 'a whole number >= 16', limitMb);
+    throw invalidArgument(operation, 'threadMemoryLimitMb', 'a whole number >= 16', limitMb);
   }
   if (more.preload !== undefined && !Array.isArray(more.preload))
-    throw invalidArgument(of, 'preload', 'an array of URLs', more.preload);
+    throw invalidArgument(operation, 'preload', 'an array of URLs', more.preload);
   for (const [option, url] of [
     ['resolveFrom', more.resolveFrom],
     ['threadEntry', more.threadEntry],
     ...(more.preload ?? []).map((one) => ['preload', one] as const),
   ] as const) {
     if (url !== undefined && !URL.canParse(String(url))) {
-      throw invalidArgument(of, option, 'a URL such as import.meta.url', url);
+      throw invalidArgument(operation, option, 'a URL such as import.meta.url', url);
     }
   }
 }

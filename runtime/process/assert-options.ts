@@ -20,9 +20,9 @@ export function hasFields(value: unknown): value is object {
 }
 
 /** @throws `badarg` unless `options` is an object or undefined */
-export function assertOptions(options: unknown, what: string): void {
+export function assertOptions(options: unknown, operation: string): void {
   if (options === undefined || hasFields(options)) return;
-  throw invalidType(what, 'options', 'an object', options);
+  throw invalidType(operation, 'options', 'an object', options);
 }
 
 /**
@@ -30,14 +30,14 @@ export function assertOptions(options: unknown, what: string): void {
  *
  * @throws `badarg`
  */
-export function assertKnown(options: object | undefined, names: OptionNames, what: string): void {
-  assertOptions(options, what);
+export function assertKnown(options: object | undefined, names: OptionNames, operation: string): void {
+  assertOptions(options, operation);
   for (const name in options) {
     if (names[name] === true) continue;
     // A common mistake is to pass `port` or `host` at the top level instead of inside `listen`.
     const isPlace = Object.hasOwn(names, 'listen') && (name === 'port' || name === 'host');
     throw runtimeError(isPlace ? 'misplaced_option' : 'unknown_option', {
-      operation: what,
+      operation,
       argument: name,
       known: Object.keys(names),
     });
@@ -50,12 +50,12 @@ export function definedOf<T extends object>(options: T): T {
 }
 
 /** @throws `badarg` unless each named option is a boolean or undefined */
-export function assertFlags(options: object | undefined, names: readonly string[], what: string): void {
-  assertOptions(options, what);
+export function assertFlags(options: object | undefined, names: readonly string[], operation: string): void {
+  assertOptions(options, operation);
   for (const name of names) {
     const flag = (options as Readonly<Record<string, unknown>> | undefined)?.[name];
     if (flag !== undefined && typeof flag !== 'boolean') {
-      throw invalidType(what, name, 'true or false', flag);
+      throw invalidType(operation, name, 'true or false', flag);
     }
   }
 }
@@ -105,15 +105,15 @@ export function assertReceiveOptions(options: unknown): void {
 }
 
 /** @throws `badarg` unless `timeoutMs` is undefined or a number >= 0 */
-export function assertTimeout({ timeoutMs }: { readonly timeoutMs?: unknown }, what: string): void {
+export function assertTimeout({ timeoutMs }: { readonly timeoutMs?: unknown }, operation: string): void {
   if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return;
-  throw invalidArgument(what, 'timeoutMs', 'a number >= 0', timeoutMs);
+  throw invalidArgument(operation, 'timeoutMs', 'a number >= 0', timeoutMs);
 }
 
 /** Validates the destination of a delayed send in advance, because the timer has no caller to throw to. */
-export function assertDestination(to: unknown, what: string): void {
+export function assertDestination(to: unknown, operation: string): void {
   if (isPid(to) || isRef(to) || isAtom(to) || typeof to === 'string') return;
   const isName = isTuple(to) && to.length === 2 && (isAtom(to[0]) || isNameless(to[0]));
   if (isName && isAtom(to[1])) return;
-  throw invalidTarget(what, 'destination', DESTINATIONS, to);
+  throw invalidTarget(operation, 'destination', DESTINATIONS, to);
 }

@@ -57,8 +57,8 @@ export class ProcessError extends Error {
 }
 
 /** Creates the `noproc` error that the methods of `self` throw after the process has exited. */
-export function createDeadError(what: string): QuorateError {
-  return runtimeError('caller_exited', { operation: what });
+export function createDeadError(operation: string): QuorateError {
+  return runtimeError('caller_exited', { operation });
 }
 
 /**

@@ -116,8 +116,8 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
   };
 }
 
-export function createNoThreadsError(what: string): QuorateError {
-  return runtimeError('no_threads', { operation: what });
+export function createNoThreadsError(operation: string): QuorateError {
+  return runtimeError('no_threads', { operation });
 }
 
 /**

@@ -68,10 +68,10 @@ export function assertMonitorOptions(options: MonitorOptions): void {
 }
 
 /** Converts a registered name or a node name to an atom. @throws `badarg` */
-export function toName(name: Atom | string, what: string): Atom {
+export function toName(name: Atom | string, operation: string): Atom {
   if (isAtom(name)) return name;
   if (typeof name === 'string') return nameAtom(name);
-  throw invalidType(what, 'name', 'an atom or a string', name);
+  throw invalidType(operation, 'name', 'an atom or a string', name);
 }
 
 /** Replaces a `Self` with its pid, and returns any other value unchanged. */
@@ -82,14 +82,14 @@ export function unwrapSelf<T>(target: T | Self): T | Pid {
 }
 
 /** Returns the pid that an argument stands for. @throws `badarg` unless the argument is a pid or a `Self` */
-export function toPid(target: Pid | Self, what: string): Pid {
+export function toPid(target: Pid | Self, operation: string): Pid {
   const pid = unwrapSelf(target);
-  if (!isPid(pid)) throw invalidTarget(what, 'pid', 'a pid', pid);
+  if (!isPid(pid)) throw invalidTarget(operation, 'pid', 'a pid', pid);
   return pid;
 }
 
-export function createNoProcError(what: string, pid: Pid): QuorateError {
-  return runtimeError('not_alive', { operation: what, pid: pid.toString() });
+export function createNoProcError(operation: string, pid: Pid): QuorateError {
+  return runtimeError('not_alive', { operation, pid: pid.toString() });
 }
 
 /** @throws `badarg` if the name is taken, or the process is dead, is on another node or already has a name */

@@ -48,11 +48,11 @@ export async function loadFunction(
   load: ModuleLoader,
   module: string,
   exported: string,
-  what: string,
+  operation: string,
 ): Promise<AnyFunction> {
-  const found = await loadExport(modules, load, module, exported, what);
+  const found = await loadExport(modules, load, module, exported, operation);
   if (typeof found === 'function') return found as AnyFunction;
-  throw runtimeError('export_not_function', { operation: what, module, exported });
+  throw runtimeError('export_not_function', { operation, module, exported });
 }
 
 /** Like `loadFunction`, for an export of any type. */
@@ -61,17 +61,17 @@ export async function loadExport(
   load: ModuleLoader,
   module: string,
   exported: string,
-  what: string,
+  operation: string,
 ): Promise<unknown> {
   const registered = Object.hasOwn(modules, module) ? modules[module] : undefined;
-  const loaded = registered ?? (await loadModule(load, module, what));
+  const loaded = registered ?? (await loadModule(load, module, operation));
   if (Object.hasOwn(loaded, exported)) return loaded[exported];
-  throw runtimeError('missing_export', { operation: what, module, exported, known: Object.keys(loaded) });
+  throw runtimeError('missing_export', { operation, module, exported, known: Object.keys(loaded) });
 }
 
-async function loadModule(load: ModuleLoader, module: string, what: string): ReturnType<ModuleLoader> {
+async function loadModule(load: ModuleLoader, module: string, operation: string): ReturnType<ModuleLoader> {
   if (/^\.{1,2}(?:\/|$)/.test(module)) {
-    throw runtimeError('relative_module', { operation: what, module });
+    throw runtimeError('relative_module', { operation, module });
   }
   try {
     return await load(module);
@@ -79,7 +79,7 @@ async function loadModule(load: ModuleLoader, module: string, what: string): Ret
     const code = (error as { code?: unknown } | null)?.code;
     throw runtimeError(
       NOT_FOUND.includes(code) ? 'module_not_found' : 'module_failed',
-      { operation: what, module, why: messageOf(error) },
+      { operation, module, why: messageOf(error) },
       error,
     );
   }

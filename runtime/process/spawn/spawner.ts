@@ -308,12 +308,12 @@ export class Spawner {
    *
    * @throws (rejects) `module_not_found`, `module_failed`, `undef`, `badarg`
    */
-  loadFunction(module: string, exported: string, what: string): Promise<PlacedFunction> {
-    return loadFunction(this.#modules, this.#load, module, exported, what);
+  loadFunction(module: string, exported: string, operation: string): Promise<PlacedFunction> {
+    return loadFunction(this.#modules, this.#load, module, exported, operation);
   }
 
-  loadExport(module: string, exported: string, what: string): Promise<unknown> {
-    return loadExport(this.#modules, this.#load, module, exported, what);
+  loadExport(module: string, exported: string, operation: string): Promise<unknown> {
+    return loadExport(this.#modules, this.#load, module, exported, operation);
   }
 }
 
