@@ -1,15 +1,15 @@
 /**
- * Who may see the page. It is served to a browser, which asks whatever any page of the web tells it to: so the address
- * has a secret in it, which goes with each request, and a name that somebody else's DNS leads here is refused.
+ * Access control for the dashboard. Any website can make a browser send requests to a local port. So every request must
+ * have a secret token in its path, and an unknown `Host` header is refused to prevent DNS rebinding.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 
 export interface AccessRules {
-  /** Null: whoever reaches the port may see it. */
+  /** Null disables the token check. */
   readonly token: string | null;
-  /** Names by which the page is reached, besides addresses and `localhost`. */
+  /** The allowed host names, in addition to IP addresses and `localhost`. */
   readonly hosts: readonly string[];
   readonly mayAct: boolean;
 }
@@ -26,7 +26,7 @@ export type Access =
 
 const refuse = (status: number, text: string): Access => ({ ok: false, status, text });
 
-/** What is asked for, below the token; or why not. */
+/** Returns the requested path without the token, or the HTTP status and the reason of a refusal. */
 export function judge({ method, url = '/', headers }: Asked, rules: AccessRules): Access {
   const host = headers.host ?? '';
   if (!isKnownHost(host, rules.hosts))
@@ -41,25 +41,25 @@ export function judge({ method, url = '/', headers }: Asked, rules: AccessRules)
   return { ok: true, path, query: new URLSearchParams(query) };
 }
 
-/** An address cannot be somebody else's name. */
+/** IP addresses are always allowed, because DNS rebinding needs a host name. */
 function isKnownHost(host: string, hosts: readonly string[]): boolean {
   const name = host.replace(/:\d+$/, '').toLowerCase();
   return name === 'localhost' || isIP(name.replace(/^\[(.*)\]$/, '$1')) !== 0 || hosts.includes(name);
 }
 
-/** Null without the token. */
+/** Returns the part of the path after the token, or null if the token is wrong or missing. */
 function pathBelow(pathname: string, token: string): string | null {
   const [, given = '', ...rest] = pathname.split('/');
   return isSame(given, token) && rest.length > 0 ? rest.join('/') : null;
 }
 
-/** In a time that does not tell how much of it is right. */
+/** Compares in constant time, so that the response time does not reveal how much of the token is correct. */
 function isSame(given: string, token: string): boolean {
   const [a, b] = [given, token].map((text) => createHash('sha256').update(text).digest());
   return timingSafeEqual(a as Buffer, b as Buffer);
 }
 
-/** Browsers say which page asks; and no form can send JSON. */
+/** Prevents cross-site request forgery: browsers send the `Origin` of a script, and an HTML form cannot send JSON. */
 function isForeign({ origin, 'content-type': type }: IncomingHttpHeaders, host: string): boolean {
   return type !== 'application/json' || !(origin === undefined || origin.endsWith(`://${host}`));
 }

@@ -1,4 +1,4 @@
-/** What the page can do where it is allowed to: the same as the commands, one thing at a time. */
+/** The dashboard's actions: stop a process, release a lock, move a singleton and run a schedule. */
 import { Exit, hasCode, tuple, type Self } from '../../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../../runtime/internal.ts';
 import { cron } from '../../coordination/cron/cron.ts';
@@ -15,7 +15,7 @@ import { pidOf } from './census.ts';
 import { isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
 
 const MOVE_MS = 20_000;
-/** What cannot run says so at once. */
+/** How long the `run` action waits for an early failure, such as an unknown schedule, before it reports success. */
 const BEGIN_MS = 300;
 
 export const isAction: Shape = union({
@@ -28,7 +28,7 @@ export const isAction: Shape = union({
 const done = (text: string): ActionAnswer => ({ ok: true, text });
 const refused = (text: string): ActionAnswer => ({ ok: false, text });
 
-/** In a process of the node. `nodes`: of the cluster. */
+/** Must be called in a process. `nodes` are the names of the cluster's nodes. */
 export async function act(self: Self, action: Action, nodes: readonly string[]): Promise<ActionAnswer> {
   switch (action.kind) {
     case 'stop':
@@ -48,7 +48,7 @@ export function stopRefusal(found: ProcessAnswer | null): ActionAnswer | null {
   return found.isInternal ? refused(`${found.pid} is a part of its node, and ends with that`) : null;
 }
 
-/** As a supervisor ends a child: who traps exits may finish. */
+/** Sends the exit signal `shutdown`, as a supervisor does, so a process that traps exits can clean up. */
 function stop(self: Self, node: string, id: string, nodes: readonly string[]): ActionAnswer {
   const pid = nodes.includes(node) ? pidOf(nameAtom(node), id) : undefined;
   if (pid === undefined) return refused(`there is no process ${id} on ${node}`);
@@ -81,7 +81,7 @@ function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
   return currentHolder(presentScheduler(), lockKey('dashboard', kind, keyOfId(id)));
 }
 
-/** Does not wait for the end of the run: the page shows what becomes of it. */
+/** Does not wait for a long run to end, because the schedules view shows the outcome. */
 async function run(self: Self, name: string): Promise<ActionAnswer> {
   const asked = cron.run(name).then(
     () => done(`${name} has run`),

@@ -22,7 +22,7 @@ const ANSWER_MS = 5000;
 const ROW = { stateBytes: 2000, characters: 100, timers: 3 };
 const DETAIL = { stateBytes: Infinity, characters: 20_000, timers: 100 };
 
-/** An actor type, and the keys of the pids of its live hosts. */
+/** An actor type, and the `Pid.key` of each of its live hosts. */
 interface HostedType {
   readonly type: string;
   readonly hosts: ReadonlySet<string>;
@@ -33,7 +33,7 @@ interface Sample extends HostedType {
   readonly isPartial: boolean;
 }
 
-/** The first actors of every type that has a host. */
+/** Reads up to `READ_MAX` actors of every type that has a host. */
 export async function sampleActors(at: Scheduler): Promise<Sample[]> {
   const samples = (await listLocks('actors', { timeoutMs: ANSWER_MS })).map(async (lock) => {
     const hosted = hostedType(lock.key as string, lock.holders);

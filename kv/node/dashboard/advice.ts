@@ -19,7 +19,9 @@ function aboutCondition({ code, text }: ObservedCondition, hasQuorum: boolean): 
   return { code, level, title, text: rest.join(' '), command: null };
 }
 
-/** A node reports missing members as a condition only once the quorum is lost. This warns before that. */
+/**
+ * A node reports missing voters as a condition only once the quorum is lost, so the dashboard adds an earlier warning.
+ */
 function aboutMissing(status: StoreStatus, nodes: readonly ObservedNode[], nowAtMs: number): Advice[] {
   if (!status.hasQuorum || status.configuration === null) return [];
   const { members, quorum } = status.configuration;
@@ -37,7 +39,7 @@ function aboutMissing(status: StoreStatus, nodes: readonly ObservedNode[], nowAt
   return [{ code: 'members_missing', level: 'soon', title, text, command }];
 }
 
-/** -Infinity if no node remembers losing one of them. */
+/** The last time that a node lost its connection to a missing voter, or -Infinity if no event log has such an entry. */
 function lastDownAtMs(missing: readonly string[], nodes: readonly ObservedNode[]): number {
   const happened = nodes.flatMap(({ figures }) => figures?.happened ?? []);
   const downs = happened.filter(({ kind, subject }) => kind === 'down' && missing.includes(subject));

@@ -1,4 +1,4 @@
-/** What the page asks for, by its path below the token, and what it gets. */
+/** The dashboard's JSON API: routes each request to the function that collects its data, and caches the results. */
 import type { LocalNode } from '../../../runtime/index.ts';
 import { runProcess } from '../../../runtime/internal.ts';
 import { DURATIONS_MS } from '../../bucket/proposer/operation-counts.ts';
@@ -39,7 +39,7 @@ export class Answers {
     this.#fresh = new Fresh(node.scheduler.env, FRESH_MS);
   }
 
-  /** Undefined: there is nothing of that name. */
+  /** Handles `GET data/<path>`. Returns undefined for an unknown path. */
   find(path: string, query: URLSearchParams): Promise<unknown> | undefined {
     const given = (name: string): string => (query.get(name) ?? '').slice(0, FIND_MAX);
     const bucket = given('bucket') || DEFAULT_BUCKET;
@@ -56,7 +56,7 @@ export class Answers {
           .get(`keys ${bucket}`, () => runProcess(at, () => allKeys(bucket)))
           .then((all) => observeKeys(bucket, all, given('find')));
       case 'key':
-        // a key may be as long as it likes
+        // The id is not truncated like the other parameters, because it is the encoded key.
         return runProcess(at, () => observeKey(bucket, query.get('id') ?? ''));
       case 'actors':
         return this.#fresh
@@ -79,7 +79,7 @@ export class Answers {
     }
   }
 
-  /** Null: nothing that can be done. */
+  /** Handles `POST do`. Resolves to null if the body is not a valid action. */
   async act(action: unknown): Promise<unknown> {
     if (!isAction(action)) return null;
     const asked = action as Action;
@@ -93,7 +93,7 @@ export class Answers {
   async #cluster(from: string): Promise<ClusterAnswer> {
     const nodes = await this.#fresh.get('cluster', () => this.#nodes.look(), 1);
     const nowAtMs = this.#node.scheduler.env.systemTime();
-    // one that is busy for a moment is not left for another
+    // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
     const isThere = nodes.some(({ node, figures, silent }) => node === from && figures !== null && silent !== 'gone');
     const seenFrom = isThere ? from : (nodes.find(({ silent }) => silent === null)?.node ?? from);
     const status = this.#nodes.statusOf(seenFrom);
@@ -114,7 +114,7 @@ export class Answers {
     );
     const found = heard.flatMap(([, answer]) => (answer.ok ? [answer.value] : []));
     const weight = (one: ObservedProcess): number => (question.by === 'memory' ? one.bytes : one.mailbox);
-    // whoever looks for nothing wants to see those that hold something
+    // Without a search term, only processes that have messages or state are listed.
     const isWanted = (one: ObservedProcess): boolean => question.find !== '' || one.mailbox > 0 || one.bytes > 0;
     const rows = found
       .flatMap(({ rows: own }) => own.filter(isWanted))
@@ -126,7 +126,7 @@ export class Answers {
     };
   }
 
-  /** Null: it has ended. */
+  /** Resolves to null if the process has exited or its node does not respond. */
   async #process(node: string, question: OneProcess): Promise<ProcessAnswer | null> {
     if (!this.#nodes.names.includes(node)) return null;
     const answer = await this.#nodes.ask(node, question);

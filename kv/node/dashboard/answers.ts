@@ -1,21 +1,22 @@
 /**
- * What the observer page is told, as JSON. The shapes are shared with the page, so they are plain and import nothing.
- * Times of the clock end in `AtMs` and are those of the node that says them; names of processes are shown, `id` asks
- * for them again.
+ * The types of the dashboard's JSON API. The browser code shares them, so this file imports nothing.
+ *
+ * A field that ends in `AtMs` is a Unix time in milliseconds, by the clock of the node that reports it. An `id` is an
+ * opaque string with which the browser requests details or an action.
  */
 
-/** What one node says of itself. */
+/** The metrics, cluster status and recent events of one node. */
 export interface NodeFigures {
   readonly node: string;
   readonly nowAtMs: number;
   readonly startedAtMs: number;
-  /** Of the program, as the system counts it. */
+  /** The id of the OS process, and the Node.js version. */
   readonly program: { readonly pid: number; readonly node: string };
   readonly threads: readonly ThreadFigures[];
   readonly peers: readonly PeerFigures[];
   readonly buckets: readonly BucketFigures[];
   readonly status: StoreStatus | null;
-  /** The newest come last. */
+  /** The oldest event comes first. */
   readonly happened: readonly Happening[];
 }
 
@@ -25,7 +26,7 @@ export interface ThreadFigures {
   readonly mailboxMax: number;
   readonly crashed: number;
   readonly heapUsedBytes: number;
-  /** Since it started: the difference of two of these is how busy it was. */
+  /** The total time that the thread has worked. The browser computes the utilization from two samples. */
   readonly busyMs: number;
   readonly loopDelayMs: number;
 }
@@ -33,7 +34,7 @@ export interface ThreadFigures {
 export interface PeerFigures {
   readonly node: string;
   readonly queuedBytes: number;
-  /** Null: longer than a second. */
+  /** Null if the round trip takes longer than a second. */
   readonly roundTripMs: number | null;
 }
 
@@ -45,13 +46,15 @@ export interface BucketFigures {
   readonly operations: readonly OperationFigures[];
 }
 
-/** Since the node started. */
+/** Counters since the start of the node. */
 export interface OperationFigures {
   readonly kind: 'put' | 'read' | 'change';
   readonly count: number;
   readonly failed: number;
   readonly totalMs: number;
-  /** How many took at most as long as the bound at the same place, and longer than the one before; then the rest. */
+  /**
+   * A latency histogram with one count per bound in `boundsMs`, plus one for slower operations. It is not cumulative.
+   */
   readonly durations: readonly number[];
 }
 
@@ -62,7 +65,7 @@ export interface ObservedCondition {
   readonly text: string;
 }
 
-/** The part of `ClusterStatus` that is shown. */
+/** The part of `ClusterStatus` that the dashboard shows. */
 export interface StoreStatus {
   readonly cluster: string | null;
   /** Null if the nodes store the data themselves. */
@@ -71,7 +74,7 @@ export interface StoreStatus {
   readonly hasQuorum: boolean;
   readonly connected: number;
   readonly clusterSize: number;
-  /** The conditions and the warnings. */
+  /** The node's conditions, followed by its warnings. */
   readonly conditions: readonly ObservedCondition[];
   readonly configuration: {
     readonly quorum: number;
@@ -86,27 +89,27 @@ export interface StoreStatus {
 }
 
 export interface Happening {
-  /** Counts what happened on the node. */
+  /** The sequence number in the node's event log. */
   readonly number: number;
   readonly atMs: number;
   readonly kind: 'crash' | 'child' | 'up' | 'down' | 'slow' | 'said';
   readonly isBad: boolean;
-  /** What it is about: a node, a process. */
+  /** The name of the node, process or thread that the event is about. */
   readonly subject: string;
   readonly text: string;
-  /** Where it was thrown, innermost first. */
+  /** The stack trace of a crash, innermost frame first. */
   readonly stack: readonly string[];
-  /** Of a child: the supervisor and its own id in it. */
+  /** In a `child` event, the pid of the supervisor and the id of the child. Otherwise null. */
   readonly supervisor: string | null;
   readonly child: string | null;
 }
 
-/** A node as the page shows it: what it says, or why it does not. */
+/** The latest report of a node, and whether the node responded to the last poll. */
 export interface ObservedNode {
   readonly node: string;
-  /** Null: it never answered. Old, when `silent` is not null. */
+  /** Null if the node has never responded. If the last poll failed, this is an older report. */
   readonly figures: Omit<NodeFigures, 'status'> | null;
-  /** Why nothing came this time. */
+  /** Why the last poll failed, or null if it succeeded. */
   readonly silent: 'gone' | 'late' | 'stranger' | null;
   readonly heardAtMs: number | null;
 }
@@ -123,13 +126,13 @@ export interface Advice {
 
 export interface ClusterAnswer {
   readonly nowAtMs: number;
-  /** Whose view of the cluster `status` is. */
+  /** The node that reported `status`. */
   readonly seenFrom: string;
   readonly status: StoreStatus | null;
   readonly advice: readonly Advice[];
   readonly nodes: readonly ObservedNode[];
   readonly mayAct: boolean;
-  /** Upper bounds of the classes of durations, in milliseconds. */
+  /** The upper bounds of the latency histogram, in milliseconds. */
   readonly boundsMs: readonly number[];
 }
 
@@ -145,13 +148,13 @@ export interface ObservedLock {
   readonly id: string;
   readonly name: string;
   readonly holders: readonly Holder[];
-  /** The first of them; `waiting` says how many there are. */
+  /** The head of the queue. `waiting` is the length of the whole queue. */
   readonly waiters: readonly Holder[];
   readonly waiting: number;
 }
 
 export interface ObservedLeader extends ObservedLock {
-  /** What the present one says of itself. */
+  /** The value that the current leader has published. */
   readonly says: string | null;
 }
 
@@ -175,13 +178,13 @@ export interface ObservedSchedule {
   readonly past: readonly ObservedTick[];
 }
 
-/** A list that is cut: `total` says how many there are. */
+/** A list that may be truncated. `total` is its full length. */
 export interface Listed<T> {
   readonly total: number;
   readonly shown: readonly T[];
 }
 
-/** Everything that is agreed on by locks. `problem`: why there is nothing. */
+/** The locks, singletons, leaders and schedules. If they cannot be read, the lists are empty and `problem` says why. */
 export interface WorkAnswer {
   readonly nowAtMs: number;
   readonly problem: string | null;
@@ -195,7 +198,7 @@ export interface WorkAnswer {
 export interface ObservedActor {
   readonly type: string;
   readonly key: string;
-  /** Null while the actor sleeps. */
+  /** Null while the actor is not active. */
   readonly node: string | null;
   /** The committed state. Null if it is the initial one, or too large for a list. */
   readonly state: string | null;
@@ -218,7 +221,7 @@ export interface ActorsAnswer extends Listed<ObservedActor> {
 export interface KeysAnswer {
   readonly bucket: string;
   readonly problem: string | null;
-  /** How many fit what was looked for. */
+  /** The number of keys that match the search term. */
   readonly total: number;
   readonly shown: readonly { readonly id: string; readonly name: string }[];
 }
@@ -228,12 +231,15 @@ export interface KeyAnswer {
   readonly id: string;
   readonly name: string;
   readonly problem: string | null;
-  /** Null: it is not there. */
+  /** Null if the key does not exist. */
   readonly value: string | null;
   readonly isOnce: boolean;
-  /** What its life hangs on; whichever ends first ends the key. */
+  /** The key's lifetimes. The key is deleted when the first of them ends. */
   readonly until: readonly { readonly kind: 'process' | 'node' | 'key' | 'time'; readonly what: string }[];
-  /** `accepted`: it has it, and has not heard yet that all have agreed. */
+  /**
+   * The replicas, which only Paxos has. `accepted` means that the voter has a value but has not learned that it is
+   * chosen.
+   */
   readonly members: readonly {
     readonly node: string;
     readonly holds: 'chosen' | 'accepted' | 'nothing' | 'silent';
@@ -250,14 +256,14 @@ export interface ObservedProcess {
   readonly thread: number;
   readonly mailbox: number;
   readonly isWaiting: boolean;
-  /** Estimated: what its mailbox and, of a server, its state take. */
+  /** The estimated size of the mailbox, plus that of the state if the process is a server. */
   readonly bytes: number;
-  /** More than 1: it stands for so many of its thread that run the same, have no name and nothing to do. */
+  /** The number of processes in this row. A thread groups unnamed processes with the same code and an empty mailbox. */
   readonly alike: number;
 }
 
 export interface ProcessesAnswer extends Listed<ObservedProcess> {
-  /** Nodes that did not say. */
+  /** The nodes that did not respond. */
   readonly silent: readonly string[];
 }
 
@@ -268,11 +274,11 @@ export interface ProcessAnswer extends ObservedProcess {
   readonly monitors: readonly string[];
   readonly monitoredBy: readonly string[];
   readonly trapsExits: boolean;
-  /** The node needs it: it cannot be stopped. */
+  /** True for a process that the node needs. The dashboard refuses to stop it. */
   readonly isInternal: boolean;
 }
 
-/** A process in its tree; `children` of a worker is empty. */
+/** A process in a supervision tree. A worker has no `children`. */
 export interface Branch {
   readonly id: string | null;
   readonly child: string | null;
@@ -283,7 +289,7 @@ export interface Branch {
   readonly state: 'running' | 'stopped' | 'restarting' | 'busy';
   readonly mailbox: number;
   readonly children: readonly Branch[];
-  /** How many more there are. */
+  /** The number of children that are not listed. */
   readonly more: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The processes of a node as its threads see them. Each thread picks what is wanted of its own, so that a node with a
- * hundred thousand processes sends a page full and no more.
+ * Queries on the processes of a node. Each thread filters and sorts its own processes, so a node with 100,000 processes
+ * sends only a page of rows per thread.
  */
 import {
   describeValue,
@@ -20,15 +20,15 @@ import { sizeOf } from './size-of.ts';
 export type Order = 'mailbox' | 'memory';
 
 export type Census =
-  /** The first so many by what they hold, of those in whose name or function the text is. */
+  /** The `limit` processes with the longest mailbox or the most memory, among those that match `find`. */
   | { readonly kind: 'top'; readonly by: Order; readonly find: string; readonly most: number }
   | { readonly kind: 'supervisors'; readonly most: number }
-  /** These, by their running number, as far as they live. */
+  /** The live processes with these per-thread serial numbers. */
   | { readonly kind: 'some'; readonly counts: readonly number[] }
   | { readonly kind: 'one'; readonly count: number };
 
 export interface Counted<T = ObservedProcess> {
-  /** How many there are of what was looked for. */
+  /** The number of matching processes, including those that are not in `rows`. */
   readonly total: number;
   readonly rows: readonly T[];
 }
@@ -39,18 +39,18 @@ const ANSWER_MS = 1000;
 const TEXT_MAX = 4000;
 const LIST_MAX = 20;
 
-/** How a process is asked for again: its thread, its number there, and the life of its node. */
+/** The id of a process in the API: its thread, its serial number on that thread, and the incarnation of its node. */
 export function idOf(pid: Pid): string {
   return `${pidThread(pid)}.${pidCount(pid)}.${pid.creation}`;
 }
 
-/** Undefined: no such id. */
+/** The inverse of `idOf`. Returns undefined for a malformed id. */
 export function pidOf(node: Atom, id: string): Pid | undefined {
   const [, thread, count, creation] = /^(\d{1,4})\.(\d{1,16})\.(\d{1,10})$/.exec(id) ?? [];
   return creation === undefined ? undefined : makePid(node, Number(creation), Number(thread), Number(count));
 }
 
-/** Asks these threads of the own node. One that is busy for longer than a second is left out. */
+/** Runs a query on the given threads of this node. A thread that does not reply within a second is left out. */
 export async function takeCensus<T = ObservedProcess>(
   self: Self,
   threads: readonly number[],
@@ -76,7 +76,7 @@ export async function takeCensus<T = ObservedProcess>(
   return { total: found.reduce((sum, { total }) => sum + total, 0), rows: found.flatMap(({ rows }) => rows) };
 }
 
-/** Body of a process on the thread that is asked. */
+/** Runs as a process on each queried thread. It is spawned by its exported name. */
 export function countHere(self: Self, asker: Pid, ref: Ref, census: Census): void {
   self.send(asker, tuple3(COUNTED, ref, count(innerOf(self).scheduler.processes(), census)));
 }
@@ -94,7 +94,7 @@ function count(processes: Iterable<Resident>, census: Census): Counted {
   return { total: all.length, rows: rows.slice(0, census.most) };
 }
 
-/** Thousands of rooms that sleep are one line. */
+/** Merges similar processes into one row, so that thousands of idle workers do not hide all other processes. */
 function withoutAlike(all: readonly Resident[]): ObservedProcess[] {
   const rows: ObservedProcess[] = [];
   const places = new Map<string, number>();
@@ -136,7 +136,7 @@ const runsOf = ({ server, start }: Resident): string => server?.name ?? (start.n
 
 function bytesOf(process: Resident): number {
   let bytes = process.server?.state == null ? 0 : sizeOf(process.server.state);
-  // all messages of a mailbox are much alike
+  // The messages in a mailbox are usually similar, so the size is extrapolated from the first few.
   let looked = 0;
   let mailBytes = 0;
   for (let mail = process.mailFirst; mail !== null && looked < 8; mail = mail.next, looked++)

@@ -1,6 +1,6 @@
 /**
- * The whole cluster as one node can see it: asks the reporter of each node that somebody knows of. One that does not
- * answer in time is shown with what it said last.
+ * Collects reports from the whole cluster. The collector starts at one node and discovers the others from the reports.
+ * A node that does not respond in time is shown with its last report.
  */
 import { nameAtom, runProcess, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { CallError } from '../../../supervisors/index.ts';
@@ -8,10 +8,10 @@ import { callServer } from '../../../supervisors/server/call.ts';
 import type { NodeFigures, ObservedNode, StoreStatus } from './answers.ts';
 import { OBSERVER, type Question } from './reporter.ts';
 
-/** More nodes than that are not asked. */
+/** The maximum number of nodes that are polled. */
 const NODES_MAX = 300;
 const ANSWER_MS = 1500;
-/** What a node has to ask its threads and supervisors for. */
+/** The timeout of a query for which a node has to ask its threads or supervisors. */
 const SEARCH_MS = 4000;
 
 export type Silence = NonNullable<ObservedNode['silent']>;
@@ -25,7 +25,7 @@ interface Known {
 
 export class Collector {
   readonly #at: Scheduler;
-  /** Asked first, and seen from unless somebody wants otherwise. */
+  /** Returns the node at which discovery starts. By default, the dashboard shows that node's view of the cluster. */
   readonly first: () => string;
   readonly #last: Map<string, Known> = new Map();
   #names: readonly string[];
@@ -36,12 +36,12 @@ export class Collector {
     this.#names = [first()];
   }
 
-  /** Those that were found when the cluster was looked at last. */
+  /** The nodes that the last poll discovered. */
   get names(): readonly string[] {
     return this.#names;
   }
 
-  /** Asks one node; never rejects. */
+  /** Queries one node. A timeout or a lost connection is returned as a result instead of a rejection. */
   async ask<T>(node: string, question: Question): Promise<Heard<T>> {
     const server = tuple2(OBSERVER, nameAtom(node));
     const timeoutMs = question.kind === 'figures' ? ANSWER_MS : SEARCH_MS;
@@ -54,13 +54,13 @@ export class Collector {
     }
   }
 
-  /** Asks all nodes of the cluster. */
+  /** Queries all nodes of the cluster. */
   async askAll<T>(question: Question): Promise<readonly (readonly [node: string, heard: Heard<T>])[]> {
     if (this.#last.size === 0) await this.look();
     return Promise.all(this.#names.map(async (node) => [node, await this.ask<T>(node, question)] as const));
   }
 
-  /** Finds the nodes of the cluster, and how each is. */
+  /** Discovers the nodes of the cluster and fetches the report of each. */
   async look(): Promise<readonly ObservedNode[]> {
     const heard = new Map<string, Silence | null>();
     for (let next = this.#names; next.length > 0; next = this.#newOnes(heard)) {
@@ -72,7 +72,7 @@ export class Collector {
     return this.#names.map((node) => this.#observed(node, heard.get(node) ?? null));
   }
 
-  /** What that node said last of the cluster. */
+  /** The cluster status in the node's last report. */
   statusOf(node: string): StoreStatus | null {
     return this.#last.get(node)?.figures.status ?? null;
   }
@@ -96,7 +96,7 @@ export class Collector {
     return [...this.#mentioned(heard)].filter((node) => !heard.has(node)).slice(0, room);
   }
 
-  /** By those that answered just now; where nobody did, by whom was heard last. */
+  /** The nodes that the reports of this poll mention. If no node responded, the older reports are used. */
   #mentioned(heard: ReadonlyMap<string, unknown>): ReadonlySet<string> {
     const answering = [...this.#last].filter(([node]) => heard.get(node) === null);
     const said = answering.length === 0 ? [...this.#last] : answering;
@@ -110,5 +110,5 @@ export class Collector {
 
 const SILENCES: Readonly<Record<string, Silence>> = { noproc: 'stranger', noconnection: 'gone', timeout: 'late' };
 
-/** `n2` before `n10`. */
+/** Sorts `n2` before `n10`. */
 const byName = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });

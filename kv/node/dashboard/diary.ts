@@ -1,6 +1,6 @@
 /**
- * What happened on a node of late: crashes, what supervisors did about them, nodes that came and went, and what the
- * store said. A few lines are kept whether somebody looks or not, since whoever looks wants to know what was before.
+ * The recent events of a node: crashes, supervisor reports, stalls, connection changes and log lines. The log is kept
+ * even while no dashboard is open, because an operator usually opens the dashboard after an incident.
  */
 import {
   crashChannel,
@@ -19,7 +19,7 @@ import { describeName } from './ids.ts';
 const KEPT_MAX = 100;
 const TEXT_MAX = 300;
 const STACK_MAX = 6;
-/** As the nodes of `quorate status` and its like are called, which come and go. */
+/** Matches the short-lived nodes of CLI commands such as `quorate status`, whose connections are not logged. */
 const OF_COMMANDS = /^quorate-.+-\d+-[\da-f]+@/;
 
 type Line = Pick<Happening, 'kind' | 'subject' | 'text'> & Partial<Happening>;
@@ -35,7 +35,7 @@ export class Diary {
     this.#now = now;
   }
 
-  /** The newest come last. */
+  /** The oldest event comes first. */
   get lines(): readonly Happening[] {
     return this.#kept;
   }
@@ -44,12 +44,12 @@ export class Diary {
     this.#number += 1;
     const blank = { isBad: false, stack: [], supervisor: null, child: null };
     const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
-    // a copy: a piece of a text keeps all of it alive
+    // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
     this.#kept.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
     if (this.#kept.length > KEPT_MAX) this.#kept.shift();
   }
 
-  /** Until the returned function is called. */
+  /** Records events until the returned function is called. */
   begin(): () => void {
     const stops = [
       subscribe(crashChannel, (report) => this.#onCrash(report)),
@@ -69,7 +69,7 @@ export class Diary {
     };
   }
 
-  /** Several nodes may live in one program. */
+  /** The diagnostics channels are shared by all nodes of an OS process, so reports of other nodes must be ignored. */
   #isOwn({ nodeAtom: node, creation }: Pid): boolean {
     return node === this.#node.nodeAtom && creation === this.#node.creation;
   }

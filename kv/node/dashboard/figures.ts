@@ -1,4 +1,4 @@
-/** What a node says of itself to the observer page, from what it counts anyway. */
+/** Builds the report of a node for the dashboard from the metrics that the node collects anyway. */
 import type { ThreadStats } from '../../../runtime/index.ts';
 import { logTextOf } from '../../../runtime/internal.ts';
 import type { ProposerMetrics } from '../../bucket/proposer/proposer-server.ts';
@@ -8,7 +8,7 @@ import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigur
 
 type MeasuredBucket = ProposerMetrics & { readonly bucket: string };
 
-/** What `quorate.metrics` gives. */
+/** The part of the result of `quorate.metrics()` that a report needs. */
 export interface Measured {
   readonly cluster: ClusterStatus | null;
   readonly threads: readonly ThreadStats[];
@@ -29,9 +29,9 @@ interface Moment {
   readonly happened: readonly Happening[];
 }
 
-/** Kinds of operations that programs ask for; the others are the store's own work. */
+/** The kinds of operations that applications request. The other kinds are the store's background work. */
 const ASKED_FOR = ['put', 'read', 'change'] as const;
-/** `applied`: done, and changed again since. */
+/** The successful outcomes. `applied` means that the operation took effect and the key has changed again since. */
 const DONE: readonly string[] = ['ok', 'applied'];
 
 export function nodeFigures(

@@ -1,7 +1,6 @@
 /**
- * Something that costs to be found out, for many who ask: while it is being found out they all wait for the same, and
- * what took long is not looked at again for ten times as long. So looking takes a tenth of a node's time at most,
- * however many look, and nothing when nobody does.
+ * A cache for expensive queries. Concurrent callers share one run of a query, and the result is kept for ten times as
+ * long as the run took. Each query therefore uses at most a tenth of a node's time, however many browsers poll.
  */
 import type { Env } from '../../../runtime/index.ts';
 
@@ -9,7 +8,7 @@ const TIMES_LONGER = 10;
 
 interface Known {
   readonly found: Promise<unknown>;
-  /** Infinity while it is being found out. */
+  /** The time at which the result expires. Infinity while the query is running. */
   untilMs: number;
 }
 
@@ -23,7 +22,10 @@ export class Fresh {
     this.#leastMs = leastMs;
   }
 
-  /** `timesLonger`: 1 for what only waits for others. */
+  /**
+   * The result is kept for `ttlFactor` times the duration of the query. Pass 1 for a query that only waits for other
+   * nodes.
+   */
   get<T>(name: string, find: () => Promise<T>, timesLonger: number = TIMES_LONGER): Promise<T> {
     const now = this.#env.now();
     for (const [other, { untilMs }] of this.#known) if (untilMs <= now) this.#known.delete(other);

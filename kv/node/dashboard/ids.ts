@@ -1,10 +1,12 @@
-/** What the page calls a key, and by which it asks for it again: its encoding, as a place in an address can have it. */
+/** The display name and the id of a key. The id is the encoded key in base64url, so that it can be part of a URL. */
 import { createHash } from 'node:crypto';
 import { nameOf } from '../../../runtime/internal.ts';
 import { accepted, decodeKey, encodeKey } from '../../key.ts';
 import type { Key } from '../../paxos/messages.ts';
 
-/** Beyond that an address is refused, and a list of such keys would be as large as they all are. */
+/**
+ * A longer key gets a hash as its id. Otherwise the HTTP server could refuse its URL, and lists of keys would be huge.
+ */
 const KEY_BYTES_MAX = 4096;
 const TOO_LONG = '~';
 
@@ -23,12 +25,12 @@ export function keyId(key: unknown): string {
   return TOO_LONG + createHash('sha256').update(bytes).digest('base64url');
 }
 
-/** Such an id tells its key from others, and does not lead back to it. */
+/** Whether the id is a hash, which distinguishes the key from others but cannot be decoded. */
 export function isTooLong(id: string): boolean {
   return id.startsWith(TOO_LONG);
 }
 
-/** @throws `bad_frame` for what is no id */
+/** @throws `bad_frame` if the id is malformed */
 export function keyOfId(id: string): unknown {
   return decodeKey(encodedOfId(id));
 }

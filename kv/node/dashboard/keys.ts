@@ -1,4 +1,4 @@
-/** Keys of a bucket for the page, and one of them in detail: its value, what its life hangs on, and who holds what. */
+/** Reads the keys of a bucket for the dashboard, and the value, lifetimes and replicas of a single key. */
 import { describeValue, presentEnv } from '../../../runtime/internal.ts';
 import { decodeKey, decodeValue } from '../../key.ts';
 import { PaxosKV } from '../../store/paxos-kv.ts';
@@ -14,7 +14,7 @@ const VALUE_MAX = 20_000;
 const ANSWER_MS = 2500;
 const HELD = { committed: 'chosen', accepted: 'accepted', nil: 'nothing', unknown: 'silent' } as const;
 
-/** Called in a process of the node, as all of this. */
+/** Resolves to the sorted keys, or to an error message. Must be called in a process. */
 export async function allKeys(bucket: string): Promise<readonly (readonly [name: string, key: unknown])[] | string> {
   const found = await PaxosKV.keys({ bucket, strict: true, timeoutMs: ANSWER_MS });
   if (!found.ok) return found.message;

@@ -1,4 +1,6 @@
-/** The part that a node has in observing: its diary, the process that tells others how it is, and pages of its own. */
+/**
+ * The dashboard's components on each node: the event log, the reporter, and the HTTP servers of `quorate.observe()`.
+ */
 import type { LocalNode } from '../../../runtime/index.ts';
 import { runProcess, type LogLine } from '../../../runtime/internal.ts';
 import type { NodeFigures } from './answers.ts';
@@ -34,9 +36,9 @@ export class Observatory {
     return nodeFigures(await this.#measure(), { node, nowAtMs, reasons: this.#reasons(), happened: this.#diary.lines });
   }
 
-  /** What the log of the node says is told to others too. */
+  /** Adds a line of the node's log to the event log. */
   onLog([level, text, fields]: LogLine): void {
-    // The dashboard shows the quorum by itself.
+    // Quorum changes are skipped, because the dashboard's header shows the quorum.
     if (!('hasQuorum' in fields)) this.#diary.add({ kind: 'said', subject: '', text, isBad: level === 'error' });
   }
 

@@ -1,6 +1,11 @@
 /**
- * The observer page: a small web server on a node, which shows the whole cluster. It has a token in its address,
- * listens on this machine only, and only reads, unless told otherwise. While no browser asks, nothing is looked at.
+ * The dashboard: an HTTP server on one node that shows the whole cluster. The browser code in page/ polls its JSON API,
+ * and the server gets the data from the store and from the reporter process of each node.
+ *
+ * Invariants:
+ * - By default, the server listens on loopback, requires a token in the URL, and is read-only.
+ * - Except for each node's event log, data is collected only when a browser requests it.
+ * - Every string in a JSON response is truncated, and its control characters are escaped.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
@@ -13,16 +18,18 @@ import { Answers } from './answer.ts';
 import { importPage } from './imports.ts';
 import { assertObserveOptions, type ObserveOptions } from './options.ts';
 
+/** A running dashboard server, as returned by `quorate.observe()`. It also stops when its node stops. */
 export interface ObserverPage {
-  /** Where a browser finds it, with its token. */
+  /** The URL to open in a browser. It contains the token, so treat it as a secret. */
   readonly url: string;
-  /** Resolves when it does not listen any more. */
+  /** Closes all connections and resolves when the port is released. It never rejects, and can be called again. */
   stop(): Promise<void>;
+  /** Calls `stop()`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 const LOOPBACK = '127.0.0.1';
-/** More than the id of a key, or a value as it is shown. */
+/** The maximum length of a string in a response. It exceeds that of a key id and of a displayed value. */
 const TEXT_MAX = 32_000;
 const TOKEN_BYTES = 18;
 const BODY_BYTES_MAX = 64 * 1024;
@@ -34,7 +41,7 @@ const TYPES: Readonly<Record<string, string>> = {
   json: 'application/json; charset=utf-8',
   text: 'text/plain; charset=utf-8',
 };
-/** Nothing comes from elsewhere, goes elsewhere, or is shown elsewhere. */
+/** The page may not load from or connect to other origins, and other sites may not embed it. */
 const HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; " +
@@ -47,8 +54,8 @@ const HEADERS: Readonly<Record<string, string>> = {
 };
 
 /**
- * `first`: the node whose view of the cluster is shown. Rejects with `badarg`, `port_in_use`, and `aborted` when the
- * signal is.
+ * Starts a dashboard server. `first` returns the node whose view of the cluster is shown by default. Rejects with
+ * `badarg`, `port_in_use` or `aborted`.
  */
 export async function serveObserver(
   node: LocalNode,
@@ -122,7 +129,9 @@ async function serve(
   answer(response, 200, 'json', JSON.stringify(await found, plain));
 }
 
-/** Whoever has made a text: it neither fills the page nor turns round what stands beside it. */
+/**
+ * Truncates untrusted strings and escapes control characters, so that a string cannot flood or reorder the page's text.
+ */
 function plain(_name: string, value: unknown): unknown {
   if (typeof value !== 'string') return value;
   const lines = (value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX)}…` : value).split('\n');
@@ -141,7 +150,7 @@ function sendFile({ headers }: IncomingMessage, response: ServerResponse, path: 
   answer(response, 200, type, isKnown ? packed : gunzipSync(packed));
 }
 
-/** Undefined when it is none, or too long. */
+/** Resolves to undefined if the body is not JSON or is too long. */
 async function readJson(request: IncomingMessage): Promise<unknown> {
   let text = '';
   for await (const chunk of request.setEncoding('utf8')) {

@@ -1,21 +1,31 @@
-/** The options of `quorate.observe`, checked before anything starts. */
+/** The options of `quorate.observe`. */
 import { assertFlags, assertHost, assertKnown, BadArgumentError, describeValue } from '../../../runtime/internal.ts';
 
+/** The options of `quorate.observe()`. An unknown or invalid option makes it reject with `badarg`. */
 export interface ObserveOptions {
-  /** Default: a free one, which `url` has. */
+  /** The TCP port. The default is a free port, which `url` then contains. A port in use rejects with `port_in_use`. */
   readonly port?: number;
-  /** Where it listens; default 127.0.0.1, so that only this machine reaches it. */
+  /**
+   * The address to listen on. The default is `127.0.0.1`, which only this machine can reach. The server uses plain
+   * HTTP.
+   */
   readonly host?: string;
-  /** By which names browsers reach it, besides addresses and `localhost`: others are refused. */
+  /**
+   * Host names under which browsers may reach the dashboard, such as `['ops.example.com']`. IP addresses, `localhost`
+   * and `host` are always allowed. Any other name gets HTTP status 421, which prevents DNS rebinding.
+   */
   readonly hosts?: readonly string[];
   /**
-   * The secret in its address: letters, digits, `-` and `_`, at least 16. Default: a new one each time. False: there is
-   * none, and whoever reaches the port sees everything.
+   * The secret in the URL: 16 to 200 letters, digits, `-` or `_`. The default is a new random token. With `false` there
+   * is no token, and every client that reaches the port has access.
    */
   readonly token?: string | false;
-  /** Whether the page can stop processes, release locks, move singletons and run schedules. Default false. */
+  /** Allows the dashboard to stop processes, release locks, move singletons and run schedules. The default is false. */
   readonly actions?: boolean;
-  /** Ends it. */
+  /**
+   * Stops the dashboard when it is aborted. If that happens before the server listens, `observe` rejects with
+   * `aborted`.
+   */
   readonly signal?: AbortSignal;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The files of the page, each as base64 of its gzip. The build puts them here, in the place of this module's output
- * (test/tooling/setup/page.mjs): so they come along wherever the package is bundled.
+ * The browser files, gzipped and in base64. The build (test/tooling/setup/page.mjs) overwrites the compiled output of
+ * this module with the real contents. They are in a module so that they are included when an application is bundled.
  */
 export const PAGE_FILES: Readonly<Record<string, string>> = {};

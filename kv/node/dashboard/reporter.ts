@@ -1,6 +1,6 @@
 /**
- * The process `Quorate.Observer` of each node: says how the node is, to the observer page of any node. It only reads,
- * what it says is bounded, and while nobody asks it does nothing but keep the diary.
+ * The reporter is a process on every node that answers the queries of a dashboard on any node. It only reads, and its
+ * replies have a bounded size. Between queries, it only records events.
  */
 import { innerOf, nameAtom, runProcess } from '../../../runtime/internal.ts';
 import type { Atom, Pid, Self, ThreadStats } from '../../../runtime/index.ts';
@@ -18,7 +18,7 @@ import { markInternal } from '../../common/processes.ts';
 
 export const OBSERVER: Atom = nameAtom('Quorate.Observer');
 
-/** As many processes as a page shows. */
+/** The number of processes that the dashboard lists. */
 const PROCESSES_MAX = 60;
 const LOOKING_MAX = 16;
 const FRESH_MS = 500;
@@ -56,7 +56,7 @@ export const isQuestion: Shape = union({
   process: { id: isShort },
 });
 
-/** Without whatever else a peer has put into it. */
+/** The cache key uses only the known fields, so a peer cannot bypass the cache by adding others. */
 function keyOf(question: Question): string {
   if (question.kind === 'processes') return `${question.kind} ${question.by} ${question.find}`;
   return question.kind === 'process' ? `${question.kind} ${question.id}` : question.kind;
@@ -82,7 +82,10 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
     return Next.ok(null);
   }
 
-  /** Answered when it is found out, and others are heard meanwhile; null: it could not be, or too many ask at once. */
+  /**
+   * Replies asynchronously, so that a slow query does not delay others. The reply is null if the query fails or is
+   * refused.
+   */
   protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
     const { self } = this;
     const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
@@ -97,7 +100,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
 
   #find(question: Question): Promise<unknown> {
     if (question.kind === 'figures') return this.#args.figures();
-    // each looks at all processes, those of the others too
+    // Each query scans all processes, including those of other queries, so the total cost is quadratic without a limit.
     if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('too many look at once'));
     this.#looking += 1;
     const { scheduler } = innerOf(this.self);
@@ -122,7 +125,7 @@ async function findOne(self: Self, threads: readonly number[], id: string): Prom
   return found.rows.find((row) => row.id === id) ?? null;
 }
 
-/** Called on the thread that started the node; ends with it. */
+/** Starts the reporter under its own supervisor. Must be called on the thread that started the node. */
 export async function startReporter(self: Self, args: ReporterArgs): Promise<void> {
   const start = (own: Self): Promise<Pid> => {
     markInternal(own);

@@ -1,7 +1,7 @@
 /**
- * How much memory a value takes, roughly: JavaScript does not say. Of large collections a few elements stand for all,
- * so that it costs the same for a state of megabytes as for one of a kilobyte.
- * Only the fields of a plain object cannot be had without all of them.
+ * Estimates the memory that a value uses, for which JavaScript has no API. The size of a collection is extrapolated
+ * from a few elements, so the cost does not grow with its length. The exception is a plain object, whose keys can only
+ * be listed all at once.
  */
 import { types } from 'node:util';
 
@@ -9,14 +9,14 @@ const OBJECT_BYTES = 24;
 const SLOT_BYTES = 8;
 const SAMPLED_MAX = 8;
 const DEPTH_MAX = 6;
-/** After so many objects one element stands for its collection. */
+/** After this many objects have been visited, only one element of each collection is sampled. */
 const SEEN_MANY = 100;
-/** An object with so many fields is a dictionary, whose keys take long to list: that is done at each 60th look. */
+/** Listing the keys of an object with this many fields is slow, so its size is cached for `CACHED_CALLS` calls. */
 const FIELDS_MANY = 10_000;
 const LOOKS = 60;
 const dictionaries: WeakMap<object, { readonly bytes: number; looks: number }> = new WeakMap();
 
-/** In bytes. What is shared with other values counts fully. */
+/** Returns the estimate in bytes. An object that is shared with other values counts in full. */
 export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<object> = new Set()): number {
   if (typeof value === 'string') return OBJECT_BYTES + value.length;
   if (typeof value === 'bigint') return OBJECT_BYTES;
@@ -24,12 +24,12 @@ export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<obje
   if (seen.has(value)) return 0;
   seen.add(value);
   if (ArrayBuffer.isView(value)) return OBJECT_BYTES + value.byteLength;
-  // a proxy may do anything, as may a getter
+  // Measuring must not run application code, so proxies are skipped, and getters are not called.
   if (depth === 0 || types.isProxy(value)) return OBJECT_BYTES;
   const inner = (one: unknown): number => sizeOf(one, depth - 1, seen);
   const most = seen.size < SEEN_MANY ? SAMPLED_MAX : 1;
   const all = (values: Iterable<unknown>, count: number): number => sampled(values, count, most, inner);
-  // ... and a method of a subclass
+  // A subclass may override the iteration methods, so those of the built-in prototypes are used.
   if (Array.isArray(value)) return OBJECT_BYTES + all(Array.prototype.values.call(value), value.length);
   if (types.isSet(value))
     return OBJECT_BYTES + all(Set.prototype.values.call(value), Reflect.get(Set.prototype, 'size', value));
@@ -40,7 +40,7 @@ export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<obje
   return OBJECT_BYTES + sampledFields(value, inner);
 }
 
-/** Their names are shared. */
+/** Counts only the values, because objects usually share their field names. */
 function sampledFields(value: object, inner: (one: unknown) => number): number {
   const known = dictionaries.get(value);
   if (known !== undefined && ++known.looks < LOOKS) return known.bytes;
@@ -54,7 +54,8 @@ function sampledFields(value: object, inner: (one: unknown) => number): number {
 function sampled(values: Iterable<unknown>, count: number, most: number, inner: (one: unknown) => number): number {
   let [looked, bytes] = [0, 0];
   for (const value of values) {
-    // not one that was counted elsewhere
+    // Sampling continues while all elements have had size 0, because they were already counted elsewhere and are not
+    // typical.
     if (looked === SAMPLED_MAX || (looked >= most && bytes > looked * SLOT_BYTES)) break;
     looked += 1;
     bytes += SLOT_BYTES + inner(value);

@@ -1,4 +1,4 @@
-/** What supervises what on a node, asked of the supervisors themselves. */
+/** Builds the supervision trees of a node by asking each supervisor for its children. */
 import { innerOf, pidCount, pidThread, runProcess } from '../../../runtime/internal.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import { describeName } from './ids.ts';
@@ -8,7 +8,9 @@ import type { Branch, ObservedProcess } from './answers.ts';
 import { idOf, pidOf, takeCensus } from './census.ts';
 
 const SUPERVISORS_MAX = 500;
-/** So many children are listed; of a supervisor with far more only their number is asked. */
+/**
+ * The maximum number of children in a tree. A supervisor with more than `LISTED_MAX` is only asked for their number.
+ */
 const CHILDREN_MAX = 50;
 const LISTED_MAX = 2000;
 const ANSWER_MS = 1000;
@@ -19,7 +21,7 @@ interface Children {
   readonly more: number;
 }
 
-/** The supervisors that nobody here supervises, with all that is below them. */
+/** Returns a tree for each supervisor that is not the child of another supervisor on this node. */
 export async function treesOf(self: Self, threads: readonly number[]): Promise<readonly Branch[]> {
   const { rows: supervisors } = await takeCensus(self, threads, { kind: 'supervisors', most: SUPERVISORS_MAX });
   const children = new Map<string, Children | null>();
@@ -59,7 +61,7 @@ function childBranch(
   return { ...unknown, child, pid: pid?.toString() ?? null, kind, state };
 }
 
-/** In the order of start; null when it does not answer. */
+/** Resolves to the children in start order, or to null if the supervisor does not reply in time. */
 async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null> {
   const { scheduler } = innerOf(self);
   let asker: Pid | undefined;
@@ -78,7 +80,7 @@ async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null>
   ).finally(() => asker && self.exit(asker, Exit.kill));
 }
 
-/** Children may live on other nodes; those are known by their pid only. */
+/** Children on other nodes are skipped, so the tree shows only their pid. */
 async function infosOf(self: Self, pids: readonly Pid[]): Promise<readonly ObservedProcess[]> {
   const byThread = new Map<number, number[]>();
   for (const pid of pids) {

@@ -1,4 +1,4 @@
-/** Locks, singletons, leaders and schedules: everything that the cluster agrees on by its locks, for the page. */
+/** Reads the locks, singletons, leaders and schedules for the dashboard. */
 import { hasCode } from '../../../runtime/index.ts';
 import { describeValue } from '../../../runtime/internal.ts';
 import { cron } from '../../coordination/cron/cron.ts';
@@ -15,7 +15,7 @@ const ANSWER_MS = 2500;
 const NO_QUORUM =
   'Not known: too few members answer. Until more are back no lock is given, and no singleton or job begins.';
 
-/** Called in a process of the node. `find`: only what has this in its name. */
+/** Returns the items whose name contains `find`. Must be called in a process. */
 export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {
   const nothing = { total: 0, shown: [] };
   const none = { nowAtMs, waiting: 0, locks: nothing, singletons: nothing, leaders: nothing, schedules: nothing };
@@ -45,7 +45,7 @@ export async function observeWork(nowAtMs: number, find: string): Promise<WorkAn
   }
 }
 
-/** Those that many wait for come first. */
+/** The lock with the most waiters comes first. */
 const byWaiting = (a: ObservedLock, b: ObservedLock): number => b.waiting - a.waiting || byName(a, b);
 const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
   a.name.localeCompare(b.name, 'en', { numeric: true });

@@ -1,4 +1,4 @@
-/** Commands that ask the cluster service of a running node: `status`, `resize`, `replace`, `force-reset`. */
+/** The commands that call the cluster service of a running node: `status`, `resize`, `replace` and `force-reset`. */
 import { realEnv } from '../../../runtime/internal.ts';
 import type { ClusterRequest } from '../../membership/state.ts';
 import type { ClusterStatus } from '../../membership/status.ts';
@@ -27,7 +27,7 @@ export async function runAskCommand(command: AskCommand): Promise<number> {
   }
 }
 
-/** Resolves with the status afterwards. */
+/** Sends a membership request, and resolves to the status after the change. */
 function carryOut(first: Asking, request: ClusterRequest, timeoutMs: number): Promise<ClusterStatus> {
   let until: number | undefined;
   const attempt = async (asking: Asking): Promise<ClusterStatus> => {
@@ -36,7 +36,7 @@ function carryOut(first: Asking, request: ClusterRequest, timeoutMs: number): Pr
     await demand(asking, request, Math.max(0, until - now)).finally(tellWaits(asking));
     return statusAt(asking);
   };
-  // These requests keep the node that is asked, so they cannot move to another member.
+  // These requests keep the contacted node as a voter, so they cannot be retried at another member.
   const isForOne = request.kind === 'force' || (request.kind === 'resize' && request.clusterSize === 1);
   return isForOne ? attempt(first) : atAnyMember(first, attempt);
 }
@@ -60,7 +60,10 @@ function tellWaits(asking: Asking): () => void {
   };
 }
 
-/** Such a request succeeds, so that it can be repeated. But swapped arguments poll the same. */
+/**
+ * A completed replacement succeeds again so that it can be retried. Swapped arguments look the same, so this prints a
+ * hint.
+ */
 function tellIfReplaced({ leaving, joining }: ReplaceCommand, { members }: ClusterStatus): void {
   if (members.includes(leaving) || !members.includes(joining)) return;
   tell(`${joining} is already a voter. To replace it instead, run quorate replace ${joining} ${leaving}`);

@@ -1,5 +1,6 @@
 /**
- * How commands reach a running cluster: they start a hidden node, which connects to the first node that answers.
+ * Connects a command to a running cluster. The command starts a hidden node, which connects to the first node that
+ * responds.
  */
 import { hostname } from 'node:os';
 import { hasCode, LocalNode, QuorateError, type Atom, type ResolveNode, type TupleOf } from '../../../runtime/index.ts';
@@ -39,18 +40,21 @@ const NO_EPMD = 'EPMD does not answer on that host. Check the firewall and the p
 
 export interface Asking {
   readonly node: LocalNode;
-  /** The node that answers. */
+  /** The name of the contacted node. */
   readonly name: string;
   /** The directory in which the node was found, unless it is the user's default. */
   readonly dataDir: string | undefined;
   stop(): Promise<void>;
 }
 
-/** Rejects with `usage` in Postgres or Redis mode, `state` without a cookie, `wrongCookie`, `unreachable`. */
+/**
+ * Rejects with `usage` in Postgres or Redis mode, with `state` if no cookie is found, or with `wrongCookie` or
+ * `unreachable`.
+ */
 export async function startAsking(asked: AskedNode): Promise<Asking> {
   refuseExternalModes(asked);
   const dataDir = await directoryToAsk(asked);
-  // This is lazy, because a user without a home directory can still pass the name and the cookie.
+  // The directory is resolved lazily, because a user without a home directory can still pass the name and the cookie.
   const localDirectory = (): string => dataDirectory(dataDir);
   const cookie = givenCookie(asked) ?? (await readCookieIn(localDirectory()));
   const names = await namesToAsk(asked, dataDir);
@@ -128,7 +132,7 @@ async function namesToAsk(asked: AskedNode, directory: string | undefined): Prom
   throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
 }
 
-/** The nodes that the arguments name, or else the environment. */
+/** Returns the nodes given in the arguments or else in the environment, or null if there are none. */
 async function namedNodes({ name, peers, port, dataDir }: AskedNode): Promise<string[] | null> {
   const variable = (key: string): string | null =>
     (name ?? peers ?? dataDir) === undefined ? readVariable(key, process.env) : null;
@@ -153,7 +157,7 @@ function ownName(): string {
   return `quorate-${host}-${process.pid}-${randomId(realEnv, 3)}@${HOST}`;
 }
 
-/** The first node that accepts a connection. */
+/** Resolves to the first node that accepts a connection. */
 async function findAnswering(
   node: LocalNode,
   names: readonly string[],
@@ -207,7 +211,10 @@ export async function findPartitions(asking: Asking, status: ClusterStatus): Pro
   });
 }
 
-/** Resolves when it is done. Rejects with `refused`. */
+/**
+ * Sends a request to the cluster service, and resolves when the change is complete. Rejects with `refused` or
+ * `unreachable`.
+ */
 export async function demand({ node, name }: Asking, request: ClusterRequest, timeoutMs: number): Promise<void> {
   const call = { kind: 'request', request, timeoutMs } as const;
   const answer = await calling(
@@ -234,8 +241,8 @@ async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Pr
 const hasGone = (error: unknown): boolean => hasCode(error, 'exit') || hasCode(error, 'noconnection');
 
 /**
- * Runs idempotent work. The operator may have to stop the very node that was asked, so the other members are then
- * asked in turn.
+ * Runs idempotent work at the contacted node, and retries it at the other members if that node is lost. A membership
+ * change may require the operator to stop the contacted node.
  */
 export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Promise<T>): Promise<T> {
   const others = (await statusAt(first)).members.filter((name) => name !== first.name);

@@ -1,17 +1,17 @@
-/** What values of options have to be: each check says what is wrong with one. */
+/** Validators for option values. Each returns a description of the problem, or undefined for a valid value. */
 import { peerName } from '../../membership/peer-names.ts';
 import { readPeers } from '../../node/modes/peers.ts';
 import { peersOf } from '../../node/settings.ts';
 
 const NODE_NAME = /^[\w.-]+@(?:[\w.-]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i;
 
-/** Where a page is served. */
+/** The address of the dashboard. */
 export interface Serve {
   readonly host?: string;
   readonly port: number;
 }
 
-/** Null: it is neither. Addresses of IPv6 are in brackets. */
+/** Parses `PORT` or `HOST:PORT`, with an IPv6 address in brackets. Returns null for anything else. */
 export function readServe(value: string): Serve | null {
   const [, bracketed, plain, port] = /^(?:(?:\[([\da-f:]+)\]|([\w.-]+)):)?(\d{1,5})$/i.exec(value) ?? [];
   if (port === undefined || Number(port) > 65_535) return null;
@@ -19,7 +19,7 @@ export function readServe(value: string): Serve | null {
   return { port: Number(port), ...(host === undefined ? {} : { host }) };
 }
 
-/** A check for whole numbers within bounds. */
+/** Returns a validator for integers in an inclusive range. */
 export function whole(least: number, most: number): (value: string) => string | undefined {
   return (value) => {
     const fits = /^\d{1,9}$/.test(value) && Number(value) >= least && Number(value) <= most;

@@ -1,4 +1,4 @@
-/** What the arguments of the command come to: one shape for each command. */
+/** The parsed arguments, with one type per command. */
 import type { Discovery } from '../../node/discovery.ts';
 import type { StorageKind } from '../../storage/hard-state.ts';
 import type { Serve } from './checks.ts';
@@ -6,7 +6,7 @@ import type { Serve } from './checks.ts';
 export interface TourCommand {
   readonly command: 'tour';
   readonly json: boolean;
-  /** Whether to end in a REPL; undefined: when there is a terminal. */
+  /** Whether to open a REPL afterwards. If undefined, a REPL opens on a terminal. */
   readonly repl: boolean | undefined;
 }
 
@@ -20,10 +20,10 @@ export interface NodeCommand {
   readonly cookieFile: string | undefined;
   readonly clusterSize: number;
   readonly peers: readonly string[] | Discovery | undefined;
-  /** Undefined: at the host of the name. */
+  /** The address to listen on. The default is the host in the node's name. */
   readonly listen: string | undefined;
   readonly port: number;
-  /** False: all nodes listen on `port`. */
+  /** If false, all nodes listen on `port`. */
   readonly hasEpmd: boolean;
   readonly dataDir: string | undefined;
   readonly storage: StorageKind;
@@ -36,13 +36,13 @@ export interface ResetCommand {
   readonly dataDir: string | undefined;
 }
 
-/** Where a running node is found that is asked, or told, something. */
+/** The options that select the running node to contact. */
 export interface AskedNode {
-  /** Where it listens; undefined: EPMD knows. */
+  /** The node's port. If undefined, EPMD is asked. */
   readonly port: number | undefined;
-  /** Undefined: any node of the data directory that answers. */
+  /** If undefined, the command contacts a node of `peers` or of the data directory. */
   readonly name: string | undefined;
-  /** Without `name`, the first of these that answers. */
+  /** Without `name`, the command contacts the first of these nodes that responds. */
   readonly peers: readonly string[] | Discovery | undefined;
   readonly cookie: string | undefined;
   readonly cookieFile: string | undefined;
@@ -79,17 +79,17 @@ export interface ForceResetCommand extends Asking {
 export interface LockCommand extends AskedNode {
   readonly command: 'lock';
   readonly key: string;
-  /** The program and its arguments. */
+  /** The executable and its arguments. */
   readonly run: readonly string[];
-  /** Undefined: exclusive, or `isShared`. */
+  /** The size of the semaphore. Undefined for an exclusive or shared lock. */
   readonly permits: number | undefined;
   readonly isShared: boolean;
   readonly ifAvailable: boolean;
-  /** Undefined waits indefinitely. */
+  /** If undefined, the command waits indefinitely. */
   readonly waitMs: number | undefined;
   /** Other nodes can get the lock this long after the last renewal. */
   readonly leaseMs: number;
-  /** Exit code if the lock is not available. */
+  /** The exit code if the lock is not available. */
   readonly busyCode: number;
 }
 
@@ -102,15 +102,15 @@ export interface ListCommand extends Asking {
 
 export interface SchedulesCommand extends Asking {
   readonly command: 'schedules';
-  /** What to do to one; undefined: they are listed. */
+  /** The action to apply to a schedule. If undefined, the command lists all schedules. */
   readonly act: { readonly kind: 'run' | 'pause' | 'resume'; readonly name: string } | undefined;
 }
 
 export interface ObserveCommand extends Asking {
   readonly command: 'observe';
-  /** Where the page is served; null: on loopback, at a free port. */
+  /** The address of the dashboard. Null selects a free port on loopback. */
   readonly serve: Serve | null;
-  /** Whether it can do something, and not only show it. */
+  /** Whether the dashboard's actions are enabled. */
   readonly mayAct: boolean;
 }
 

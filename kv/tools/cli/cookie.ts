@@ -9,7 +9,7 @@ interface GivenCookie {
   readonly cookieFile: string | undefined;
 }
 
-/** Of the arguments, else of the environment, as the library reads it; null: none is given. */
+/** Returns the cookie from the arguments or else from the environment, or null if there is none. */
 export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv = process.env): string | null {
   if (given.cookie !== undefined) return given.cookie;
   if (given.cookieFile !== undefined) return readGivenFile(given.cookieFile);

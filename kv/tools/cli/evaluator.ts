@@ -1,8 +1,8 @@
 /**
- * Runs code as typed into a REPL: top-level await, and declarations that last from one piece of code to the next. It is
- * the engine of Node's own REPL, whose terminal is replaced by a stream nobody types on.
+ * Evaluates code without a terminal, with the semantics of a REPL: top-level await works, and declarations persist. It
+ * uses the engine of Node's REPL, connected to dummy streams.
  *
- * Code is run one piece after the other. An error of a piece that has returned, as from its timer, goes to
+ * Snippets run one at a time. An error from a snippet that has already returned, for example from its timer, goes to
  * `onStrayError`.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -14,12 +14,12 @@ import type { REPLEval, REPLServer } from 'node:repl';
 export type Evaluation =
   | { readonly kind: 'value'; readonly value: unknown }
   | { readonly kind: 'error'; readonly error: unknown }
-  /** The code is a beginning that more lines may complete. */
+  /** The code is an unfinished statement, which further lines may complete. */
   | { readonly kind: 'incomplete' };
 
 export interface EvaluatorOptions {
   readonly bindings: Readonly<Record<string, unknown>>;
-  /** Calls the function where the code is to find itself, for example inside of a process. */
+  /** Calls `fn` in the context in which the code should run, such as the shell process. */
   readonly runInside: (fn: () => void) => void;
   readonly onStrayError: (error: unknown) => void;
 }
@@ -27,27 +27,29 @@ export interface EvaluatorOptions {
 export class Evaluator {
   readonly #server: REPLServer;
   readonly #options: EvaluatorOptions;
-  /** The `#finish` of the piece that has begun what runs now. */
+  /** The `#finish` callback of the snippet that started the currently running code. */
   readonly #origin: AsyncLocalStorage<unknown> = new AsyncLocalStorage();
   #finish: ((evaluation: Evaluation) => void) | null = null;
 
   constructor(options: EvaluatorOptions) {
     this.#options = options;
     const output = new PassThrough();
-    // In the global context: an object from another one would not count as a plain object, and could not be sent.
+    // The code runs in the global context, because objects from another context are not plain objects and cannot be
+    // sent.
     this.#server = start({ input: new PassThrough(), output, terminal: false, prompt: '', useGlobal: true });
     bindGlobals(this.#server, options.bindings);
     runTyped(this.#server, (fn) => options.runInside(() => this.#origin.run(this.#finish, fn)));
-    // The engine hands some errors to its terminal instead of its caller; the last one is then in `lastError`.
+    // The engine prints some errors instead of passing them to the callback. It then stores the error in `lastError`.
     output.on('data', (chunk: Buffer) => {
       if (String(chunk).startsWith('Uncaught')) this.#onError(this.#server.lastError);
     });
   }
 
-  /** Runs a piece of code; resolves when what it awaits has settled. Never rejects. */
+  /** Runs a snippet, and resolves when its result has settled. Never rejects. */
   evaluate(code: string): Promise<Evaluation> {
     return new Promise((resolve) => {
-      // its own: one that an error of its timer has ended goes on, and must not answer for the next
+      // Each snippet has its own callback. A snippet that an error in its timer has failed keeps running, and its late
+      // result must not be taken for that of the next snippet.
       const finish = (evaluation: Evaluation): void => {
         if (this.#finish === finish) this.#finish = null;
         resolve(evaluation);
@@ -72,8 +74,8 @@ export class Evaluator {
 }
 
 /**
- * Makes the engine begin each piece of code inside of the process, and await what it gives: `put("a", 1)` shows the
- * result and not a promise. Ctrl-C leaves what is awaited; it goes on.
+ * Makes the REPL run each snippet through `runInside` and await its result, so that `put("a", 1)` prints a result
+ * instead of a promise. Ctrl-C stops the wait, but not the operation.
  */
 export function runTyped(server: REPLServer, runInside: (fn: () => void) => void): void {
   const evaluate = server.eval;
@@ -98,7 +100,7 @@ export function runTyped(server: REPLServer, runInside: (fn: () => void) => void
   Object.defineProperty(server, 'eval', { value: typed });
 }
 
-/** Makes names known to the code; it may declare them anew, as in any script. */
+/** Defines global names for the evaluated code, which may redeclare them. */
 export function bindGlobals(server: REPLServer, bindings: Readonly<Record<string, unknown>>): void {
   for (const [name, value] of Object.entries(bindings)) {
     Object.defineProperty(server.context, name, { value, writable: true, configurable: true, enumerable: false });

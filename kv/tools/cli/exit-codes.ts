@@ -1,6 +1,6 @@
 /**
- * How the command ends. Every foreseeable failure has an exit code of its own and one line that says what was found and
- * what to do; anything else is a bug and shows its stack.
+ * The exit codes of the CLI. An expected failure prints one line with the problem and the remedy, and has a specific
+ * exit code. Any other error is a bug, and prints its stack trace.
  */
 import { QuorateError } from '../../../runtime/index.ts';
 import { tell } from './print.ts';
@@ -23,7 +23,7 @@ export const EXIT_CODES = {
 
 export type ExitName = keyof typeof EXIT_CODES;
 
-/** Which exit belongs to an error of the library or the system, in whatever command. */
+/** Maps the codes of library and system errors to exit codes, for all commands. */
 const EXITS: Readonly<Record<string, ExitName>> = {
   badarg: 'usage',
   bad_address: 'usage',
@@ -49,7 +49,7 @@ export function exitOf(thrown: unknown): ExitName | undefined {
   return EXITS[String((thrown as NodeJS.ErrnoException | null)?.code)];
 }
 
-/** A failure of the command that one line explains. `code` is the name of its exit code. */
+/** An expected failure of a command. Its `code` is the name of the exit code. */
 export class CommandError extends QuorateError {
   readonly exit: ExitName;
 
@@ -60,7 +60,7 @@ export class CommandError extends QuorateError {
   }
 }
 
-/** Does the work of a command; what it throws is told on stderr, and becomes its exit code. */
+/** Runs a command and resolves to its exit code. If the command throws, the error is printed to stderr. */
 export async function endWith(work: () => number | Promise<number>): Promise<number> {
   try {
     return await work();
@@ -73,7 +73,7 @@ export async function endWith(work: () => number | Promise<number>): Promise<num
 }
 
 function foreseen(thrown: unknown): unknown {
-  // Node starts no thread there
+  // Node.js cannot start a worker thread if the working directory has been removed.
   if (thrown instanceof Error && thrown.message.includes('uv_cwd'))
     return new CommandError('usage', 'The working directory has been removed. Change to another one.');
   const exit = exitOf(thrown);

@@ -1,6 +1,6 @@
 /**
- * A command that uses locks joins the cluster as a guest: a non-voting node that never becomes a voter. It talks to
- * all members, so its locks do not depend on the node that it contacted first.
+ * A command that uses locks or keys joins the cluster as a guest: a non-voting node that never becomes a voter. It
+ * talks to all members, so its locks do not depend on the node that it contacted first.
  */
 import { hasCode, type LocalNode, type Self } from '../../../runtime/index.ts';
 import { hasLocks, startClusterRoot, stopClusterRoot } from '../../node/cluster-tree.ts';
@@ -24,14 +24,14 @@ const POLL_MS = 200;
 
 export interface Guest {
   readonly node: LocalNode;
-  /** The node that it contacted first. In local mode, the current voter. */
+  /** Returns the node that the guest contacted first. In local mode, it returns the current voter. */
   readonly by: () => string;
-  /** Releases its lease and leaves the cluster. */
+  /** Releases the guest's lease and leaves the cluster. */
   stop(): Promise<void>;
 }
 
 /**
- * `bucketsOf` selects the buckets that the guest runs, by default only that of the locks. Rejects as `startAsking`
+ * `bucketsOf` selects the buckets that the guest runs, by default only the lock bucket. Rejects as `connectToCluster`
  * does, and with `unreachable` if there is no quorum or the cluster runs without locks.
  */
 export async function startGuest(
@@ -78,7 +78,10 @@ export async function startGuest(
   }
 }
 
-/** A restarted application has only new names, and no node that could tell the guest about them. */
+/**
+ * Finds the voter of local mode through the data directory. After a restart of the application, all nodes have new
+ * names, and no old node is left to tell the guest about them.
+ */
 async function followVoter(self: Self, dataDir: string, onVoter: (name: string) => void): Promise<void> {
   const tell = (name: string): void => {
     castTo(self, CLUSTER, { kind: 'discovered', names: [name], failure: null });

@@ -1,4 +1,4 @@
-/** What `help` shows in the REPL: the names that a person needs first, and all others that are bound. */
+/** The output of `help` in the REPL: the most useful functions, followed by all global names. */
 import { Listing } from './inspect.ts';
 
 const FIRST: readonly (readonly [code: string, what: string])[] = [
@@ -11,7 +11,7 @@ const FIRST: readonly (readonly [code: string, what: string])[] = [
   ['.help, .exit', "the shell's own commands; Ctrl-C stops what runs"],
 ];
 
-/** `bindings`: everything that typed code knows by name. */
+/** `bindings` are the global names of the REPL. */
 export function createHelp(bindings: Readonly<Record<string, unknown>>): Listing {
   const width = Math.max(...FIRST.map(([code]) => code.length)) + 2;
   const names = Object.keys(bindings).sort((a, b) => a.localeCompare(b));

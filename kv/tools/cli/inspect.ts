@@ -1,6 +1,6 @@
 /**
- * Looking at a live node from its REPL: `ps()` lists processes, `tree()` what supervises what, `info(pid)` one process.
- * They ask; nothing is stopped. A supervisor that is busy for longer than a second is shown without its children.
+ * The read-only REPL helpers `ps()`, `tree()` and `info(pid)`, which inspect the processes of a running node. A
+ * supervisor that does not reply within a second is shown without its children.
  */
 import type { LocalNode, ProcessInfo } from '../../../runtime/index.ts';
 import { BadArgumentError, describeTerm, pidThread, plainText } from '../../../runtime/internal.ts';
@@ -9,7 +9,7 @@ import { getStatus, Supervisor, type ChildInfo } from '../../../supervisors/inde
 
 const PATIENCE_MS = 1000;
 
-/** Lines of text, shown as they are. */
+/** Lines of text that the REPL prints without quotes. */
 export class Listing {
   readonly lines: readonly string[];
 
@@ -22,7 +22,7 @@ export class Listing {
   }
 }
 
-// As a symbol-named method it would have no type that can be declared in isolation.
+// The method is added here, because `isolatedDeclarations` does not allow a method with a computed name in the class.
 Object.defineProperty(Listing.prototype, Symbol.for('nodejs.util.inspect.custom'), {
   value(this: Listing) {
     return this.toString();
@@ -30,20 +30,20 @@ Object.defineProperty(Listing.prototype, Symbol.for('nodejs.util.inspect.custom'
 });
 
 export interface Inspection {
-  /** One line per process of the node: pid, name, initial call, thread, mailbox length, whether it waits. */
+  /** Lists the processes of the node with their pid, name, initial call, kind, thread, mailbox length and status. */
   ps(): Promise<Listing>;
-  /** The supervisors of the node that nobody supervises, and under each its children; or one supervisor with its. */
+  /** Draws all supervision trees of the node, or only the tree below `root`. */
   tree(root?: Pid | string): Promise<Listing>;
   /**
-   * All there is to know of one process, by pid or registered name; of a server its state too. Undefined when it is
-   * gone.
+   * Returns the details of a process, given its pid or registered name. Resolves to undefined if the process has
+   * exited.
    */
   info(process: Pid | string): Promise<DetailedInfo | undefined>;
 }
 
 export interface DetailedInfo extends ProcessInfo {
   readonly thread: number;
-  /** Of a server that answered. */
+  /** The state, if the process is a server and replied in time. */
   readonly state?: unknown;
 }
 
@@ -110,7 +110,7 @@ async function drawTrees(node: LocalNode, root: Pid | undefined): Promise<string
   return roots.length === 0 ? ['no supervisors'] : roots.flatMap((pid) => draw(branchOf(pid), '', ''));
 }
 
-/** In the order of start; null when it does not answer. */
+/** Resolves to the children in start order, or to null if the supervisor does not reply in time. */
 async function childrenOf(node: LocalNode, supervisor: Pid): Promise<readonly ChildInfo[] | null> {
   const asked = node.run((self) => Supervisor.whichChildren(supervisor, { self }));
   const patience = node.run((self) => self.receive({ timeoutMs: PATIENCE_MS, otherwise: null }));

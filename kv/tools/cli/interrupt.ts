@@ -1,6 +1,6 @@
 /**
- * Ctrl-C for typed code that awaits. JavaScript cannot end it from outside: so what it has asked of the package is not
- * answered any more, and a loop stays where it is.
+ * Ctrl-C for asynchronous code in the REPL. JavaScript cannot cancel such code. Instead, the library calls of an
+ * interrupted line never settle, so a loop stops at its next `await` of such a call.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { REPLEval, REPLServer } from 'node:repl';
@@ -24,7 +24,7 @@ export function noteInterrupts(server: REPLServer): void {
   Object.defineProperty(server, 'eval', { value: noted });
 }
 
-/** Functions, also those in objects such as `kv`. Classes stay as they are. */
+/** Wraps the functions among the bindings, including those in plain objects such as `kv`. Classes are not wrapped. */
 export function interruptible(bindings: Bindings): Bindings {
   const entries = Object.entries(bindings).map(([name, value]): [string, unknown] => {
     if (typeof value === 'function' && /^[a-z]/.test(name)) return [name, new Proxy(value, { apply })];

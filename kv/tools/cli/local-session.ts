@@ -1,7 +1,4 @@
-/**
- * A node of this machine for the command: the store with its cluster, found by name through the port mapper, and a
- * process in which typed code runs.
- */
+/** Starts the node of `quorate node`, together with the shell process in which the user's code runs. */
 import { join } from 'node:path';
 import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport } from '../../../runtime/internal.ts';
 import * as runtime from '../../../runtime/index.ts';
@@ -28,10 +25,10 @@ import { NODE_LOG, type Log } from '../../node/log-messages.ts';
 
 const HOST = '127.0.0.1';
 const NUMBER_MAX = 999;
-/** How long a start waits to learn whether the others take its cookie. */
+/** How long a starting node waits to learn whether a peer accepts its cookie. */
 const PROBE_MS = 2_000;
 
-/** Of programs: here their options are always given. */
+/** Applications read these variables. This command always passes the corresponding options, so they have no effect. */
 const UNREAD = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
@@ -93,13 +90,13 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
   };
 }
 
-/** How often a newcomer asks again when its attempt and the other's met. */
+/** The maximum number of probes. A probe is inconclusive if both nodes dial each other at the same time. */
 const PROBES_MAX = 3;
 const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent', ...BLOCKED_HERE];
 
 /**
- * A newcomer whose cookie none of the others takes gives up. Only a newcomer, and only by those whom it has dialled: no
- * node must stop because somebody with a wrong cookie has come along, under whatever name.
+ * Fails the start of a new node if its peers have a different cookie and none of them accepts it. Only outgoing
+ * connections count. Otherwise any client with a wrong cookie could stop a node by dialing it.
  */
 async function refuseOtherCookies(node: LocalNode, others: readonly string[]): Promise<void> {
   const names = others.filter((name) => name !== node.name);
@@ -195,7 +192,7 @@ function startNode(
   });
 }
 
-/** The names, without host, that the port mapper of this machine knows. */
+/** The node names, without the host, that are registered with this machine's EPMD. */
 async function takenNames(): Promise<Set<string>> {
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
   try {

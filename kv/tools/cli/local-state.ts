@@ -1,4 +1,4 @@
-/** The directory of the local nodes. It has their shared cookie (cookie.ts) and one data directory per node. */
+/** The directory of the local nodes. It contains their shared cookie and one data directory per node. */
 import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
@@ -12,7 +12,7 @@ import { isLocked } from '../../storage/directory-lock.ts';
 import { unusable } from '../../storage/error-messages.ts';
 import { CommandError } from './exit-codes.ts';
 
-/** The given directory, or the user's default. Throws `state` if there is neither. */
+/** Returns the given directory, or the user's default. Throws `state` if there is neither. */
 export function dataDirectory(given: string | undefined): string {
   try {
     assertDataDir(given);

@@ -17,7 +17,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 /** The time between SIGTERM and SIGKILL for the processes that the child leaves behind. */
 const LEFT_BEHIND_MS = 1000;
 const REPORT_WAIT_AFTER_MS = 1000;
-/** Shares of the lease duration. A longer grace period would make a stall of half the lease stop the child. */
+/** Fractions of the lease duration. A longer grace period would make a stall of half the lease stop the child. */
 const GRACE = 0.16;
 const POLL = 0.01;
 
@@ -111,8 +111,8 @@ class LockedWork {
 }
 
 /**
- * Sends SIGTERM when the hold is about to run out or is lost, and SIGKILL at its deadline at the latest. Returns a
- * function that stops watching and tells whether the child was signalled.
+ * Sends SIGTERM when the lease is about to expire or the lock is lost, and SIGKILL at the lease's deadline at the
+ * latest. Returns a function that stops watching and returns whether the child was signaled.
  */
 export function endBeforeExpiry(
   program: Pick<ProgramGroup, 'end'>,
@@ -121,7 +121,7 @@ export function endBeforeExpiry(
   env: Env,
 ): () => boolean {
   const graceMs = GRACE * leaseMs;
-  // A hold that is lost reports 0, so the last deadline is kept here.
+  // `remainingMs()` returns 0 once the lock is lost, so the last known deadline is kept here.
   let deadline = new Deadline(env, hold.remainingMs());
   let isEnding = false;
   const end = (): void => {

@@ -1,7 +1,11 @@
 #!/usr/bin/env node
 /**
- * The `quorate` command: reads its arguments, does what they ask for, and ends with an exit code of its table. Results
- * go to stdout, everything else to stderr; a foreseeable failure is one line that names the remedy.
+ * The entry point of the `quorate` CLI. It parses the arguments and runs the command.
+ *
+ * Invariants:
+ * - Arguments are validated before anything is started.
+ * - Results go to stdout, and progress and errors go to stderr.
+ * - An expected failure prints one line and exits with a code from exit-codes.ts. Only a bug prints a stack trace.
  */
 import { createRequire } from 'node:module';
 import { hasCode } from '../../../runtime/index.ts';
@@ -56,13 +60,14 @@ function run(command: Command): number | Promise<number> {
   }
 }
 
-/** From the manifest of this package, wherever the built file lies in it. */
+/** Resolves the manifest by package name, because the depth of this file differs between the build and the bundle. */
 function readVersion(): string {
   return (createRequire(import.meta.url)('quorate/package.json') as { version: string }).version;
 }
 
 let isUnwritten = false;
-// A full disk ends neither a node nor a command under a lock. A reader that has had enough, as `head`, is no failure.
+// A write error, such as a full disk, must not stop a node or a command that holds a lock. EPIPE is not a failure,
+// because readers such as `head` close the pipe early.
 process.stderr.on('error', () => undefined);
 process.stdout.on('error', (error: Error) => {
   if (isUnwritten || hasCode(error, 'EPIPE')) return;
@@ -70,7 +75,7 @@ process.stdout.on('error', (error: Error) => {
   tell(`output is lost: ${error.message}`);
   process.once('exit', (code) => (process.exitCode = code || EXIT_CODES.failed.code));
 });
-// Not process.exit: what was written to a pipe would be lost.
+// `process.exit` would discard output that is still buffered for a pipe.
 process.exitCode = await endWith(() => run(parseCommand(process.argv.slice(2))));
-// Whoever typed may keep the other end open, and something may have come after the last thing that was read.
+// An open stdin would keep the OS process alive.
 process.stdin.destroy();

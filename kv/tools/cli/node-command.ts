@@ -1,6 +1,6 @@
 /**
- * `quorate node N`: starts a node, then runs the code that was given, or piped in, or typed; without any of these it
- * serves until SIGINT or SIGTERM. Every way out stops the node.
+ * `quorate node N` starts a node, and runs code from `--eval`, from a pipe or from a REPL. Without code, the node runs
+ * until SIGINT or SIGTERM. The node is stopped on every exit path.
  */
 import { once } from 'node:events';
 import { fstatSync } from 'node:fs';
@@ -31,11 +31,11 @@ import { NODE_LOG } from '../../node/log-messages.ts';
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;
 
 interface Work extends NodeCommand {
-  /** The code of the arguments, or else of the standard input. */
+  /** The code of `--eval`, or else the piped input. */
   readonly given: string | Readable | null;
 }
 
-/** So long the timers and loops of given code outlast a node that a signal has stopped. */
+/** After a signal has stopped the node, timers of the user's code can keep the OS process alive for this long. */
 const LEFT_BEHIND_MS = 1000;
 
 export async function runNodeCommand(command: NodeCommand, startSession: StartSession): Promise<number> {
@@ -63,7 +63,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
     // A rolling restart waits for this line.
     session.ready().then(
       () => print('ready', logLine(NODE_LOG, node, { code: 'node_ready', node })),
-      () => undefined, // it was stopped before
+      () => undefined, // The node was stopped before it became ready.
     );
     return await serve({ ...command, given }, session, stopping.signal, (terminal) => (show = terminal));
   } finally {
@@ -74,11 +74,11 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   }
 }
 
-/** A pipe is read from the start, to know whether a signal leaves code undone. */
+/** A pipe is read from the start, so that the exit code after a signal can reflect whether code was left to run. */
 function givenTo({ code, repl }: NodeCommand): Work['given'] {
   if (code !== undefined || repl !== undefined || !hasPipedInput()) return code ?? null;
-  const input = new PassThrough().on('error', () => undefined); // its reader finds it
-  // not `pipeline`: that would close descriptor 0, and libuv aborts when it has been given that number
+  const input = new PassThrough().on('error', () => undefined); // `runPiped` reports the error.
+  // `pipeline` would close file descriptor 0, and libuv aborts if that number is later reused for one of its own.
   return process.stdin.on('error', (error) => input.destroy(error)).pipe(input);
 }
 
@@ -90,7 +90,7 @@ function exitWhenWritten(): void {
 async function serve(command: Work, session: Session, signal: AbortSignal, onShow: OnShow): Promise<number> {
   const { stdin, stdout } = process;
   const { ok, failed } = EXIT_CODES;
-  // a node that only serves has done its work; given code has not
+  // A signal is the normal way to stop a node, so it fails the command only if code is running or left to run.
   let isAtWork = false;
   const { given } = command;
   const isUndone = (): boolean => isAtWork || typeof given === 'string' || (given?.readableLength ?? 0) > 0;
@@ -109,7 +109,7 @@ async function serve(command: Work, session: Session, signal: AbortSignal, onSho
   return Promise.race([ran.then((isWell) => (isWell ? ok : failed).code), aborted]);
 }
 
-/** True when none of it threw, nor a timer of it meanwhile. */
+/** Resolves to true if neither the code nor any of its timers threw. */
 async function runGiven(
   { given, json }: { given: string | Readable; json: boolean },
   session: Session,
@@ -125,7 +125,8 @@ async function runGiven(
     onStrayError: (error) => {
       strays += 1;
       stderr.write(`error in code that had returned: ${plainLines(stringOf(error))}\n`);
-      // a line that runs may wait for what has failed, and the next must not overtake it
+      // The running line may be waiting for the work that failed. The run is aborted, so that later lines cannot
+      // overtake it.
       breakOff?.();
     },
   });
@@ -153,7 +154,7 @@ async function runGiven(
   }
 }
 
-/** Whether somebody stands behind the standard input; a terminal without REPL and /dev/null are nobody. */
+/** Whether stdin is a pipe, a file or a socket, as opposed to a terminal or /dev/null. */
 function hasPipedInput(): boolean {
   try {
     const stat = fstatSync(0);

@@ -1,6 +1,6 @@
 /**
- * `quorate observe`: the observer page without a change to the program. This process becomes a guest of the cluster and
- * serves the page until it is interrupted; it shows all nodes, and none of them has to serve anything.
+ * `quorate observe` serves the dashboard without any change to the application. It joins the cluster as a non-voting
+ * node, and runs until it is interrupted.
  */
 import { hasCode } from '../../../runtime/index.ts';
 import type { NodeFigures } from '../../node/dashboard/answers.ts';
@@ -35,7 +35,7 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
   }
 }
 
-/** The buckets that the observed node runs. */
+/** Returns the buckets that the contacted node runs. */
 async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]> {
   const figures = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'figures' });
   if (figures.ok) return figures.value.buckets.map(({ bucket }) => ({ bucket }));

@@ -57,7 +57,7 @@ export interface OptionRow {
   readonly value?: string;
   readonly help: string;
   readonly commands: readonly CommandName[];
-  /** Returns the problem with an invalid value. */
+  /** Returns a description of the problem, or undefined if the value is valid. */
   readonly check?: (value: string) => string | undefined;
 }
 

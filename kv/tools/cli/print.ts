@@ -1,11 +1,13 @@
-/** Keys, names and errors are other people's texts: none gets to a terminal with characters that it obeys. */
+/**
+ * Output of the CLI. Keys, names and error messages are untrusted, so terminal control characters are always escaped.
+ */
 import { plainLines, plainText } from '../../../runtime/internal.ts';
 
 export function printLines(lines: readonly string[]): void {
   process.stdout.write(lines.map((line) => `${plainText(line, Infinity)}\n`).join(''));
 }
 
-/** Those characters are written as JSON may write any. */
+/** Control characters become `\uXXXX` escapes, so the line is still valid JSON. */
 export function jsonLine(value: unknown): string {
   return `${plainText(JSON.stringify(value), Infinity)}\n`;
 }
@@ -14,7 +16,7 @@ export function printJson(value: unknown): void {
   process.stdout.write(jsonLine(value));
 }
 
-/** What is no result. */
+/** Prints a progress or error message to stderr. */
 export function tell(text: string): void {
   process.stderr.write(`quorate: ${plainLines(text, Infinity)}\n`);
 }

@@ -1,6 +1,6 @@
 /**
- * A program that this command runs in a session of its own, so that all of it can be ended: by a signal, when it
- * has ended itself and left something behind, and when this command is killed.
+ * Runs the child of `quorate lock` in its own session and process group, so that its descendants can be stopped with
+ * it. That happens on a signal, after the child has exited, and when this command is killed.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -9,8 +9,9 @@ import { hasCode, type Env } from '../../../runtime/index.ts';
 import { pause } from '../../common/waiting.ts';
 
 /**
- * Stands beside the group, in a session of its own: told which group it is, it ends that and its `furtherGroups`
- * when its input ends without another word, as it does when this command is killed.
+ * A watchdog script, which runs in a separate session and reads the id of the child's process group from stdin. If
+ * stdin then closes without a second line, this command was killed, and the script kills all groups of the child's
+ * session.
  */
 const GUARD = `read -r group && ! read -r word || exit
 kill -s KILL -- "-$group"
@@ -18,7 +19,7 @@ LC_ALL=C grep -hsF " $group " /proc/[0-9]*/stat | while read -r stat; do
   set -- \${stat##*) } && [ "$4" = "$group" ] && [ "$3" -gt 1 ] && kill -s KILL -- "-$3"
 done`;
 const LOOK_MS = 10;
-/** As shells have it. */
+/** The exit codes of POSIX shells. */
 const NOT_FOUND = 127;
 const NOT_RUNNABLE = 126;
 const BY_SIGNAL = 128;
@@ -28,10 +29,10 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
 }
 
 export class ProgramGroup {
-  /** Resolves to its exit code, as a shell gives it. Others of the group may still be there. */
+  /** Resolves to the child's exit code, as a shell would report it. Its descendants may still be running. */
   readonly ended: Promise<number>;
   readonly #env: Env;
-  /** Also of its group and its session. Undefined: it could not be run. */
+  /** The child's pid, which is also the id of its group and session. Undefined if the child could not be started. */
   #pid: number | undefined;
   readonly #guard: ChildProcess;
 
@@ -42,7 +43,7 @@ export class ProgramGroup {
       process.stderr.write('quorate: there is no sh to end the command if this is killed\n'),
     );
     this.#guard.unref();
-    // it may have been ended
+    // The watchdog may have been killed.
     this.#guard.stdin?.on('error', () => undefined);
     this.ended = new Promise<number>((resolve, reject) => {
       const child = spawn(program, args, { detached: true, stdio: 'inherit', env: { ...process.env, ...variables } });
@@ -56,19 +57,19 @@ export class ProgramGroup {
     });
   }
 
-  /** To all of its own group; false when nobody is there, or only those of another user. */
+  /** Signals the child's process group. Returns false if the group is empty or has only processes of another user. */
   kill(signal: NodeJS.Signals | 0): boolean {
     return this.#pid !== undefined && killGroup(this.#pid, signal);
   }
 
-  /** Asks all to end, and ends who is left after that time. */
+  /** Sends SIGTERM to all groups of the session, and SIGKILL to those that remain after `withinMs`. */
   async end(withinMs: number): Promise<void> {
     const leader = this.#pid;
     if (leader === undefined) return;
     const deadline = this.#env.now() + withinMs;
     const killAll = (groups: readonly number[], signal: NodeJS.Signals | 0): number[] =>
       groups.filter((group) => killGroup(group, signal));
-    // looking for groups takes long where there are many processes: those that are known do not wait for it
+    // Scanning /proc is slow on a busy machine, so the child's own group is signaled before the scan.
     const first = withinMs > 0 ? 'SIGTERM' : 'SIGKILL';
     let left = [...killAll([leader], first), ...killAll(furtherGroups(leader), first)];
     while (left.length > 0 && this.#env.now() < deadline) {
@@ -81,7 +82,7 @@ export class ProgramGroup {
     killAll(furtherGroups(leader), 'SIGKILL');
   }
 
-  /** To be called when it has ended. */
+  /** Dismisses the watchdog. Call this after the child has been stopped. */
   close(): void {
     this.#guard.stdin?.end(this.#pid === undefined ? '' : 'over\n');
   }
@@ -96,7 +97,10 @@ function killGroup(group: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-/** In the session of that leader, as `timeout` and shells with job control make them. Only Linux tells: proc(5). */
+/**
+ * The other process groups in the leader's session, such as those that `timeout` and shells with job control create.
+ * They are read from proc(5), so they are found only on Linux.
+ */
 function furtherGroups(leader: number): number[] {
   const groups = new Set<number>();
   for (const pid of unlessGone(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? []) {

@@ -1,14 +1,11 @@
-/**
- * What a piece of code came to, as text: how results look in the REPL, in a pipe, and in the JSON lines between the
- * tour and its nodes.
- */
+/** Formats the result of evaluated code, for a pipe and for the JSON lines between the tour and its nodes. */
 import { inspect } from 'node:util';
 import { plainText } from '../../../runtime/internal.ts';
 import type { Evaluation } from './evaluator.ts';
 
 export interface Reply {
   readonly kind: 'value' | 'error' | 'incomplete';
-  /** Empty for an undefined value, of which nothing is shown. */
+  /** Empty for the value `undefined`, which is not printed. */
   readonly text: string;
 }
 
@@ -23,7 +20,7 @@ export function describeEvaluation(evaluation: Evaluation, colors: boolean): Rep
   }
 }
 
-/** Values and errors may be other people's: one that has what a terminal obeys is shown without colours. */
+/** Values are untrusted. A value with control characters is escaped and printed without colors. */
 function shown(value: unknown, colors: boolean): string {
   const options = { depth: 8, breakLength: 120 };
   const text = inspect(value, options);
@@ -34,7 +31,7 @@ function plain(text: string): string {
   return text.replace(/[^\n]+/g, (line) => plainText(line, Infinity));
 }
 
-/** An error of ours speaks for itself; others need their stack. */
+/** An error with a `code` is printed without its stack trace, because its message explains the problem. */
 function describeThrown(thrown: unknown, colors: boolean): string {
   if (!(thrown instanceof Error)) return `Uncaught ${shown(thrown, colors)}`;
   return plain(

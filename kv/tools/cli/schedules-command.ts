@@ -10,7 +10,7 @@ import { startGuest } from './guest.ts';
 import { printJson, printLines, tell } from './print.ts';
 
 const PAST_TICKS_SHOWN = 5;
-/** An idle instance starts a tick within a second. */
+/** An idle instance starts a tick within a second, so a tick that is this late suggests that no instance is running. */
 const OVERDUE_MS = 10_000;
 
 export async function runSchedulesCommand({ act, json, ...options }: SchedulesCommand): Promise<number> {

@@ -1,24 +1,22 @@
-/**
- * What the command needs of a running node. The store and the runtime stand behind it; tests put something smaller
- * there.
- */
+/** The interface between `quorate node` and the node that it runs. */
 import type { LogLine } from '../../../runtime/internal.ts';
 
 export interface SessionEvents {
   onLog(...line: LogLine): void;
 }
 
+/** A running node with its shell process. */
 export interface Session {
   readonly name: string;
-  /** What typed code knows by name. */
+  /** The global names of evaluated code. */
   readonly bindings: Readonly<Record<string, unknown>>;
-  /** Where a terminal keeps what was typed. */
+  /** The path of the REPL history. */
   readonly historyFile: string;
-  /** Calls the function as code of the shell's process. */
+  /** Calls `fn` in the shell process. */
   runInside(fn: () => void): void;
-  /** Resolves when a majority is connected and decides, or when the time is up. */
+  /** Resolves to true when the node is ready, or to false after the timeout. */
   waitForQuorum(timeoutMs: number): Promise<boolean>;
-  /** As `Quorate.ready`, without a limit. */
+  /** `Quorate.ready` without a timeout. */
   ready(): Promise<unknown>;
   stop(): Promise<void>;
 }

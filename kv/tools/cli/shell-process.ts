@@ -1,7 +1,6 @@
 /**
- * The process that typed code runs in, so that `self()`, `receive()` and links work in a REPL as anywhere. When it is
- * ended
- * - by an exit signal over a link that was made at the prompt - another takes its place, as the shell of the BEAM does.
+ * The process in which the user's code runs, so that `self()`, `receive()` and links work in the REPL. If it exits, for
+ * example because a linked process crashed, a new process replaces it, as in Erlang's shell.
  */
 import { AsyncResource } from 'node:async_hooks';
 import type { LocalNode, Self } from '../../../runtime/index.ts';
@@ -18,7 +17,7 @@ export class ShellProcess {
     this.#onEnd = onEnd;
   }
 
-  /** Resolves when code can run in it. */
+  /** Resolves when the process can run code. */
   start(): Promise<void> {
     return new Promise((resolve, reject) => {
       const live = (_self: Self): Promise<never> => {
@@ -33,20 +32,20 @@ export class ShellProcess {
     });
   }
 
-  /** Calls `fn` as code of the process. */
+  /** Calls `fn` in the process. */
   runInside(fn: () => void): void {
     if (this.#enter === null) throw new Error('the shell process has not started');
     this.#enter(fn);
   }
 
-  /** To be called before the node stops. */
+  /** Disables restarts. Call this before the node stops. */
   stop(): void {
     this.#stopped = true;
   }
 
   #restart(reason: string): void {
     this.#onEnd(reason);
-    // It can only fail when the node is about to stop, and then there is nobody left to tell.
+    // The start fails only if the node is stopping, and then the shell is no longer needed.
     this.start().catch(() => {});
   }
 }

@@ -1,6 +1,4 @@
-/**
- * Code that reaches a node without a terminal: piped line by line, or given as an argument.
- */
+/** Runs code from `--eval` or from a pipe, and prints the results. */
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { jsonLine } from './print.ts';
@@ -9,11 +7,11 @@ import type { Reply } from './reply.ts';
 export type Evaluate = (code: string) => Promise<Reply>;
 
 export interface Output {
-  /** A value, or an error, of code that has run. */
+  /** Prints the value or the error of a snippet. */
   reply(reply: Reply): void;
 }
 
-/** Results to stdout and errors to stderr, for people and pipes. */
+/** Prints values to stdout and errors to stderr. */
 export function createTextOutput(stdout: Writable, stderr: Writable): Output {
   return {
     reply({ kind, text }) {
@@ -22,12 +20,12 @@ export function createTextOutput(stdout: Writable, stderr: Writable): Output {
   };
 }
 
-/** Every reply as a line of JSON: one for each line of input. */
+/** Prints each reply as a line of JSON, including empty replies. */
 export function createJsonOutput(stdout: Writable): Output {
   return { reply: (reply) => void stdout.write(jsonLine({ event: 'reply', ...reply })) };
 }
 
-/** Runs one piece of code. True when it did not throw. */
+/** Runs one snippet. Resolves to true if it did not throw. */
 export async function runCode(evaluate: Evaluate, code: string, output: Output): Promise<boolean> {
   const reply = await evaluate(code);
   if (reply.kind === 'incomplete') output.reply({ kind: 'error', text: `the code is not complete: ${code}` });
@@ -37,15 +35,15 @@ export async function runCode(evaluate: Evaluate, code: string, output: Output):
 
 export interface PipeOptions {
   readonly output: Output;
-  /** Ends the reading from outside. */
+  /** Stops reading the input. */
   readonly signal: AbortSignal;
-  /** A line that is a JSON string is the code in that string: so code of several lines fits on one. */
+  /** If true, a line that is a JSON string is decoded first. This lets the tour send several lines of code as one. */
   readonly mayBeQuoted: boolean;
 }
 
 /**
- * Runs what is piped in, line by line, each when the one before it has settled; a statement may go over several lines.
- * True when nothing threw; resolves at the end of the input, or when the signal fires.
+ * Runs piped code line by line, and awaits each result before the next line. A statement may span several lines.
+ * Resolves at the end of the input or on the signal, to true if nothing threw.
  */
 export async function runPiped(evaluate: Evaluate, input: Readable, options: PipeOptions): Promise<boolean> {
   const { output, signal, mayBeQuoted } = options;

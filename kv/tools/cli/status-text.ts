@@ -1,4 +1,4 @@
-/** The status of a cluster as lines of text. */
+/** Formats the output of `quorate status`. */
 import { describeConditions } from '../../membership/log-messages.ts';
 import {
   isAnswered,
@@ -32,7 +32,7 @@ function describeBucket({ bucket, nodes, hasQuorum }: BucketStatus): string {
   return `bucket ${bucket}: runs on ${nodes.join(', ')}${hasQuorum ? '' : ' (no quorum)'}`;
 }
 
-/** The cluster has a quorum, but tolerates fewer failures than its size suggests. */
+/** Returns warnings if the cluster has a quorum but tolerates fewer failures than its size suggests. */
 function reducedRedundancy({ hasQuorum, configuration, buckets }: ClusterStatus): string[] {
   if (!hasQuorum || configuration === null) return [];
   const voters = membersIn(configuration, 'voting');

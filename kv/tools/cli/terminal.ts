@@ -1,7 +1,6 @@
 /**
- * The REPL on a terminal: Node's own, with the prompt `name@host>`, top-level await, and everything of the package
- * bound. Typed code runs in the shell's process. Lines of news appear above the prompt, which keeps what was typed so
- * far.
+ * The interactive REPL. It is Node's REPL with the library's exports as globals, and it runs code in the shell process.
+ * Log lines appear above the prompt without disturbing the current input.
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -11,21 +10,21 @@ import { bindGlobals, runTyped } from './evaluator.ts';
 import { interruptible, noteInterrupts } from './interrupt.ts';
 import type { Session } from './session.ts';
 
-/** Gets the function that shows a line beside what is being typed. */
+/** Receives the function that prints a line above the prompt. */
 export type OnShow = (show: (line: string) => void) => void;
 
 export interface TerminalOptions {
   readonly session: Pick<Session, 'name' | 'bindings' | 'historyFile' | 'runInside'>;
   readonly input: Readable;
   readonly output: Writable;
-  /** Ends the session from outside. */
+  /** Closes the REPL. */
   readonly signal: AbortSignal;
   readonly onShow: OnShow;
 }
 
-/** Resolves when the person leaves, with .exit or the end of the input. */
+/** Resolves when the REPL closes: on `.exit`, at the end of the input, or on the signal. */
 export function runTerminal({ session, input, output, signal, onShow }: TerminalOptions): Promise<void> {
-  // In the global context: an object from another one would not count as a plain object, and could not be sent.
+  // The code runs in the global context, because objects from another context are not plain objects and cannot be sent.
   const server = start({
     prompt: `${session.name}> `,
     input,
@@ -43,7 +42,7 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
     server.displayPrompt(true);
   };
   const folder = dirname(session.historyFile);
-  // A history that cannot be kept is no reason not to work.
+  // The REPL also works without a history, so errors are ignored.
   if (server.terminal && isPrivate(folder)) server.setupHistory(session.historyFile, () => {});
   else if (server.terminal && existsSync(folder)) show(`no history is kept: others can write to ${folder}`);
   onShow(show);
@@ -51,7 +50,7 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
   return new Promise((resolve) => server.once('exit', () => resolve()));
 }
 
-/** Elsewhere another user could put a link in the place of the history, which Node would follow. */
+/** In a shared directory, another user could replace the history file with a symlink, which Node.js would follow. */
 function isPrivate(folder: string): boolean {
   try {
     const { uid, mode } = statSync(folder);
@@ -61,7 +60,7 @@ function isPrivate(folder: string): boolean {
   }
 }
 
-/** Ctrl-C can end a piece of code that never returns only while nobody else listens for it. */
+/** Node.js can interrupt synchronous code with Ctrl-C only while SIGINT has no other listeners. */
 function interruptibly(fn: () => void): void {
   const listeners = process.listeners('SIGINT');
   for (const listener of listeners) process.off('SIGINT', listener);

@@ -1,4 +1,4 @@
-/** `quorate`: the tour, and then, on a terminal, a REPL on node 1 of a fresh cluster of three. */
+/** `quorate` without arguments runs the tour. On a terminal, it then opens a REPL on node 1 of the tour's cluster. */
 import type { Env } from '../../../runtime/index.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { TourCommand } from './commands.ts';

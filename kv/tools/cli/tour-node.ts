@@ -1,7 +1,6 @@
 /**
- * A node of the tour: an operating system process that runs `quorate node N --json`, told what to do through its
- * standard input as anybody could. When this process ends, however it ends, that input closes and the node stops by
- * itself.
+ * A node of the tour: an OS process that runs `quorate node N --json` and reads code from its stdin. If the tour's own
+ * OS process exits for any reason, that pipe closes and the node stops.
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -15,17 +14,17 @@ const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url));
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 5_000;
 
-/** Which node, and what it shares with the others of its tour. */
+/** The number of a node, and the settings that it shares with the other nodes of the tour. */
 export interface NodePlace {
   readonly number: number;
-  /** Also where their cookie is made: on a command line everybody on the machine could read it. */
+  /** The nodes also share their cookie through this directory, because all users can read command lines. */
   readonly dataDir: string;
   readonly epmdPort: number;
 }
 
 export interface TourNodeOptions extends NodePlace {
   readonly env: Env;
-  /** A line for people about what happens in the node, such as the quorum. */
+  /** Receives the node's log lines. */
   readonly onNews: (line: string) => void;
 }
 
@@ -52,7 +51,7 @@ export class TourNode {
     this.#env = options.env;
     this.#onNews = options.onNews;
     this.#child = spawnNode(options, ['--json', '--wait', '0'], 'pipe');
-    // A node that was killed has closed its input; what is written then is lost, and its end is told elsewhere.
+    // Writing to a killed node fails. The error is ignored, because `#onExit` reports the exit.
     this.#child.stdin?.on('error', () => {});
     this.#child.stderr?.on('data', (chunk: Buffer) => (this.#complaints += String(chunk)));
     if (this.#child.stdout !== null) {
@@ -65,7 +64,7 @@ export class TourNode {
     return this.#isRunning;
   }
 
-  /** Resolves when the node runs. Rejects with `failed` when it ends instead, or takes too long. */
+  /** Resolves when the node has started. Rejects with `failed` if it exits first or times out. */
   started(): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#env.setTimer(START_TIMEOUT_MS, () => reject(this.#failure('did not start in time')));
@@ -80,7 +79,7 @@ export class TourNode {
     });
   }
 
-  /** Runs code on the node. Rejects with `failed` when the node ends before it has answered. */
+  /** Runs code on the node. Rejects with `failed` if the node exits before it replies. */
   evaluate(code: string): Promise<Reply> {
     return new Promise((resolve, reject) => {
       if (!this.#isRunning) return reject(this.#failure('does not run any more'));
@@ -89,13 +88,13 @@ export class TourNode {
     });
   }
 
-  /** Ends the process as `kill -9` does. Resolves when it is gone. */
+  /** Sends SIGKILL, and resolves when the node has exited. */
   kill(): Promise<void> {
     this.#child.kill('SIGKILL');
     return this.#exited;
   }
 
-  /** Lets the node stop by itself, and kills it if that takes too long. */
+  /** Shuts the node down gracefully, and kills it after a timeout. */
   async stop(): Promise<void> {
     this.#child.stdin?.end();
     const timer = this.#env.setTimer(STOP_TIMEOUT_MS, () => void this.#child.kill('SIGKILL'));
@@ -103,7 +102,7 @@ export class TourNode {
     timer.cancel();
   }
 
-  /** For the last moments of this process, when nothing can be awaited any more. */
+  /** Sends SIGKILL without waiting, for signal and exit handlers. */
   killNow(): void {
     this.#child.kill('SIGKILL');
   }
@@ -133,10 +132,7 @@ function spawnNode(place: NodePlace, extra: readonly string[], stdio: 'pipe' | '
   return spawn(process.execPath, [PROGRAM, ...args], { stdio, env: environment });
 }
 
-/**
- * A node with the terminal of this process, where a person types. Resolves when it has ended, by itself or by the
- * signal.
- */
+/** Runs a node with a REPL on this terminal. Resolves when the node exits. Aborting `signal` stops the node. */
 export function runNodeOnTerminal(place: NodePlace, signal: AbortSignal): Promise<void> {
   const child = spawnNode(place, ['--repl'], 'inherit');
   signal.addEventListener('abort', () => void child.kill('SIGTERM'), { once: true });

@@ -1,6 +1,4 @@
-/**
- * How the tour is told: for people with what was expected beside what happened, or as a line of JSON for each check.
- */
+/** Prints the progress of the tour, as text or as JSON lines. */
 import type { Writable } from 'node:stream';
 
 export interface CheckResult {

@@ -1,4 +1,4 @@
-/** What the tour shows, as data: nodes that start and are killed, and code whose result is known beforehand. */
+/** The script of the tour: which nodes to start and kill, which code to run, and the expected results. */
 export type TourAction =
   | { readonly kind: 'say'; readonly text: string }
   | { readonly kind: 'start'; readonly node: number }
@@ -7,9 +7,9 @@ export type TourAction =
       readonly kind: 'check';
       readonly node: number;
       readonly code: string;
-      /** The result as it is printed. */
+      /** The expected result, as the REPL prints it. */
       readonly expected: string;
-      /** What is not true at once, but must become so: the code is run again for so long. */
+      /** For results that become true only eventually: the code is retried for this long. */
       readonly withinMs?: number;
     };
 
@@ -19,7 +19,7 @@ const kill = (node: number): TourAction => ({ kind: 'kill', node });
 const check = (node: number, code: string, expected: string, withinMs?: number): TourAction =>
   withinMs === undefined ? { kind: 'check', node, code, expected } : { kind: 'check', node, code, expected, withinMs };
 
-/** How long losing and finding a quorum, and the erasure of a key, may take on a busy machine. */
+/** The time that a quorum change or the deletion of an ephemeral key may take on a busy machine. */
 const SOON_MS = 10_000;
 
 const ok = (value: string): string => `{ ok: true, value: '${value}' }`;

@@ -1,7 +1,7 @@
 /**
- * The tour: starts nodes as processes of the operating system on loopback, walks through the steps, and says of each
- * what was expected and what happened. State lies in a fresh temporary folder and the port mapper on a port of its own,
- * so that nothing of this machine is touched and two tours can run at once; nothing is left behind, whatever happens.
+ * Runs the tour: starts nodes as OS processes on loopback, executes the steps, and compares each result with the
+ * expected one. The tour has its own temporary directory and EPMD port, so it does not affect other nodes or another
+ * tour. It stops its nodes and removes the directory when it exits.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -17,7 +17,7 @@ import type { NodePlace } from './tour-node.ts';
 import type { CheckResult, TourReport } from './tour-report.ts';
 import type { TourAction } from './tour-steps.ts';
 
-/** How long to wait before code whose result is not yet the expected one is run again. */
+/** The delay before a check is retried. */
 const AGAIN_MS = 50;
 
 type Check = Extract<TourAction, { kind: 'check' }>;
@@ -49,14 +49,14 @@ export class Tour {
   }
 
   /**
-   * Walks through the steps; true when every expectation held. Rejects with `interrupted`, or `failed` when a node
+   * Runs the steps, and resolves to true if all checks passed. Rejects with `interrupted`, or with `failed` if a node
    * cannot start.
    */
   async run(steps: readonly TourAction[]): Promise<boolean> {
     try {
       return await this.#walk(steps);
     } catch (error) {
-      // Whatever was under way has failed for that reason.
+      // An interrupt kills the nodes, so it is the real cause of this error.
       if (this.#leaving.signal.aborted) throw new CommandError('interrupted', 'the tour was interrupted');
       throw error;
     }
@@ -89,14 +89,14 @@ export class Tour {
   }
 
   /**
-   * Starts a node that has the terminal of this process to itself, without the others' news; resolves when it is left.
+   * Starts a node with a REPL on this terminal, and mutes the logs of the other nodes. Resolves when the REPL closes.
    */
   startOnTerminal(number: number): Promise<void> {
     this.#onNews = () => {};
     return runNodeOnTerminal(this.#place(number), this.#leaving.signal);
   }
 
-  /** Stops all nodes and removes the folder. */
+  /** Stops all nodes and removes the temporary directory. */
   async close(): Promise<void> {
     await this.stopNodes();
     process.off('exit', this.#onExit);
@@ -108,7 +108,7 @@ export class Tour {
     this.#nodes.clear();
   }
 
-  /** Ends what runs now; `run` then rejects with `interrupted`. */
+  /** Kills all nodes, which makes `run` reject with `interrupted`. */
   interrupt(): void {
     this.#leaving.abort();
     for (const node of this.#nodes.values()) node.killNow();
@@ -158,7 +158,7 @@ export class Tour {
   }
 }
 
-/** A port that nobody listens on now. */
+/** Returns a port that is free at the moment. */
 async function findFreePort(): Promise<number> {
   const server = createServer();
   await new Promise<void>((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));

@@ -1,20 +1,20 @@
-/** Lines over time: small ones without numbers, and large ones that can be read. */
+/** Time series: sparklines for the cluster view, and charts with axes for the metrics view. */
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import UPlot from 'uplot';
 
 type Values = readonly (number | null)[];
 
-/** So many values are shown; with fewer than the least the picture fills from the right. */
+/** The maximum number of values in a sparkline. With fewer than `SPARK_MIN` values, its left part stays empty. */
 export const SPARK_MAX = 150;
 const SPARK_LEAST = 30;
 
-/** The shape of the last minutes; its figure stands above it. */
+/** A small line chart without axes. */
 export function Spark({ values, label }: { readonly values: Values; readonly label: string }): JSX.Element {
   const [width, height] = [240, 44];
   const most = Math.max(...values.map((value) => value ?? 0), 1e-9);
   const step = width / (Math.max(values.length, SPARK_LEAST) - 1);
-  // the newest is always at the right
+  // The newest value is always at the right edge.
   const from = width - (values.length - 1) * step;
   let path = '';
   let isDrawn = false;
@@ -39,18 +39,18 @@ export interface Line {
 interface ChartProps {
   readonly title: string;
   readonly note?: string;
-  /** In seconds. */
+  /** Unix times in seconds. */
   readonly times: readonly number[];
   readonly lines: readonly Line[];
   readonly show: (value: number) => string;
-  /** The axis reaches so far at least. */
+  /** The y axis extends at least to this value. */
   readonly least: number;
 }
 
 const HEIGHT = 150;
 const LINES_MAX = 8;
 
-/** As the present scheme has it: a canvas knows no variables. */
+/** Resolves a CSS variable in the current color scheme, because a canvas cannot use variables. */
 function colour(name: string): string {
   const probe = document.createElement('i');
   probe.style.color = `var(--${name})`;
@@ -65,7 +65,7 @@ function highest(lines: readonly Line[]): readonly Line[] {
   return [...lines].sort((a, b) => (most.get(b) ?? 0) - (most.get(a) ?? 0)).slice(0, LINES_MAX);
 }
 
-/** With axes, and a legend that tells the values under the pointer. */
+/** A line chart with axes. Its legend shows the values under the pointer. */
 export function Chart({ title, note, times, lines, show, least }: ChartProps): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const chart = useRef<UPlot | null>(null);
@@ -95,7 +95,7 @@ export function Chart({ title, note, times, lines, show, least }: ChartProps): J
             stroke: () => colour(`line-${i + 1}`),
             width: 1.6,
             points: { show: false },
-            // away from the pointer: the newest
+            // While the pointer is outside of the chart, the legend shows the newest value.
             value: (self: UPlot, value: number | null, line: number, at: number | null) => {
               const told = at === null ? self.data[line]?.at(-1) : value;
               return told == null ? '–' : show(told);

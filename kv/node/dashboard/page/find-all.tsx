@@ -1,4 +1,4 @@
-/** One field that finds keys, locks, actors, singletons, schedules, processes and nodes by a part of their name. */
+/** The search field in the header. It finds keys, locks, actors, singletons, schedules, processes and nodes by name. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ActorsAnswer, KeysAnswer, ProcessesAnswer, WorkAnswer } from '../answers.ts';

@@ -1,8 +1,8 @@
-/** Numbers, times and names as people read them. */
+/** Formats numbers, times, node names and cron expressions for display. */
 
 const GROUPED = new Intl.NumberFormat('en-US');
 
-/** `48,210`; below ten with one decimal. */
+/** Formats a number like `48,210`. A fraction below 10 keeps one decimal. */
 export function count(value: number): string {
   if (!Number.isInteger(value) && Math.abs(value) < 10) return value.toFixed(1);
   return GROUPED.format(Math.round(value));
@@ -19,7 +19,7 @@ export function bytes(value: number): string {
   return `${scaled < 10 ? scaled.toFixed(1) : Math.round(scaled)} ${units[0]}`;
 }
 
-/** Of a measured time, with two digits that count. */
+/** Formats a latency with about two significant digits, like `0.40 ms` or `3.7 s`. */
 export function millis(ms: number): string {
   if (ms === 0) return '0 ms';
   if (ms >= 10_000) return duration(ms);
@@ -28,7 +28,7 @@ export function millis(ms: number): string {
   return `${ms < 1 ? ms.toFixed(2) : ms.toFixed(1)} ms`;
 }
 
-/** Of a time that passes, in its two largest units at most. */
+/** Formats a time span in at most two units, like `4 min 12 s`. */
 export function duration(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1000));
   if (seconds < 60) return `${seconds} s`;
@@ -45,7 +45,7 @@ export function clock(atMs: number): string {
   return new Date(atMs).toTimeString().slice(0, 8);
 }
 
-/** The day too, unless it is today. */
+/** Formats a time of day, with the date unless it is today. */
 export function moment(atMs: number, nowMs: number): string {
   const [at, now] = [new Date(atMs), new Date(nowMs)];
   if (at.toDateString() === now.toDateString()) return clock(atMs);
@@ -54,8 +54,8 @@ export function moment(atMs: number, nowMs: number): string {
 }
 
 /**
- * `n1` for `n1@10.0.0.1`, where no other node is called so. Nodes that are all called `app` are told apart by their
- * host.
+ * Maps each node name to a unique short form: `n1` for `n1@10.0.0.1`, or the host if several nodes have the same name
+ * before the `@`.
  */
 export function shortNames(names: readonly string[]): ReadonlyMap<string, string> {
   const partsOf = (name: string): readonly [string, string] => {
@@ -75,12 +75,12 @@ export function shortNames(names: readonly string[]): ReadonlyMap<string, string
 
 const NAME_MAX = 22;
 
-/** Names that are long differ at their ends, as those of containers do. */
+/** Shortens a name in the middle, because long names such as those of containers usually differ at the end. */
 function withoutMiddle(name: string): string {
   return name.length <= NAME_MAX ? name : `${name.slice(0, 8)}…${name.slice(8 + 1 - NAME_MAX)}`;
 }
 
-/** An expression of cron in words, where that is easy to say. */
+/** Describes an interval or a common cron expression in English. Other expressions are returned unchanged. */
 export function when(given: string | number): string {
   if (typeof given === 'number') return `every ${duration(given)}`;
   const fields = given.trim().split(/\s+/);

@@ -1,6 +1,6 @@
 /**
- * What changed from one look at the cluster to the next: nodes count since they started, and the page makes rates of
- * that. Kept for a quarter of an hour, in the page only.
+ * The time series of the charts. Nodes report cumulative counters, and the browser computes rates from consecutive
+ * polls. Only the browser keeps this history, for 15 minutes.
  */
 import type { ClusterAnswer, NodeFigures, ObservedNode, OperationFigures } from '../answers.ts';
 
@@ -8,13 +8,13 @@ export const KEPT_MAX = 450;
 
 export interface Moment {
   readonly atMs: number;
-  /** Operations a second, by kind; null at first. */
+  /** Operations per second, by kind. Null until a node has sent two reports. */
   readonly rates: Readonly<Record<OperationFigures['kind'], number>> | null;
   readonly failedRate: number;
-  /** Within which so many of a hundred operations were done; null: there were none. */
+  /** The p50 and p99 latencies. Null if there were no operations. */
   readonly halfMs: number | null;
   readonly slowestMs: number | null;
-  /** By node: the busiest of its threads, from 0 to 1. */
+  /** For each node, the utilization of its busiest thread, from 0 to 1. */
   readonly busy: Readonly<Record<string, number>>;
   readonly delayMs: Readonly<Record<string, number>>;
   readonly heapBytes: Readonly<Record<string, number>>;
@@ -25,7 +25,7 @@ export interface Moment {
 
 type Figures = Pick<NodeFigures, 'nowAtMs' | 'threads' | 'buckets'>;
 
-/** What a node did between its last two answers. */
+/** The difference between the last two reports of a node. */
 interface Change {
   readonly busy: number;
   readonly passedMs: number;
@@ -41,7 +41,7 @@ const KINDS = ['put', 'read', 'change'] as const;
 
 export class History {
   readonly moments: Moment[] = [];
-  /** Who waits for a lock, as it was heard last. */
+  /** The number of waiting lock requests at the last poll. */
   waiting: number | null = null;
   #known: ReadonlyMap<string, Known> = new Map();
 
@@ -108,7 +108,7 @@ function busiest(now: Figures, before: Figures, passedMs: number): number {
   return Math.min(1, Math.max(0, ...shares));
 }
 
-/** What was done since; a node that was started again counts anew. */
+/** The operations between two reports. A counter that has decreased is skipped, because its node has restarted. */
 function operationsSince(now: Figures, before: Figures): OperationFigures[] {
   return now.buckets.flatMap(({ bucket, operations }) => {
     const former = before.buckets.find((one) => one.bucket === bucket)?.operations;
@@ -123,7 +123,7 @@ function operationsSince(now: Figures, before: Figures): OperationFigures[] {
   });
 }
 
-/** The time within which that share was done, as far as the classes tell: between two bounds it is taken as even. */
+/** Estimates a quantile from a latency histogram by linear interpolation between its bounds. Null if it is empty. */
 export function within(durations: readonly number[], boundsMs: readonly number[], share: number): number | null {
   const all = durations.reduce((sum, count) => sum + count, 0);
   if (all <= 0) return null;

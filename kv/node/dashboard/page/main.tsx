@@ -1,4 +1,7 @@
-/** The dashboard: the frame around its views. */
+/**
+ * The entry point of the browser code: the header, the navigation, and the polls whose results all views share. Each
+ * view polls its own further data. Nothing is polled while the tab is hidden.
+ */
 import { render, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { ClusterAnswer, WorkAnswer } from '../answers.ts';
@@ -32,7 +35,7 @@ const SHOWN: Readonly<Record<View, () => JSX.Element>> = {
 };
 
 const CLUSTER_MS = 2000;
-/** What is agreed on is asked of all members: less often where only its counts are shown. */
+/** Listing locks involves all voters, so views that need only the counts in the navigation poll less often. */
 const WORK_MS = 1500;
 const COUNTS_MS = 5000;
 const OF_WORK: readonly View[] = ['cluster', 'locks', 'singletons', 'schedules'];
@@ -166,7 +169,7 @@ function Nav({ route, seen }: { readonly route: Route; readonly seen: Seen }): J
 const CRASHED_MS = 600_000;
 const FAILURES: readonly string[] = ['failed', 'died', 'missed'];
 
-/** How much there is to see in a view, and how much of it is broken now. */
+/** The numbers beside a view in the navigation: how many items it has, and how many of them are failing. */
 function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number | null, broken: number] {
   const figures = cluster.nodes.flatMap(({ figures: own }) => own ?? []);
   switch (view) {
@@ -194,7 +197,7 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
       const crashes = figures.flatMap(({ happened }) =>
         happened.filter(({ kind, atMs }) => kind === 'crash' && atMs > since),
       );
-      // one that crashes again and again is one
+      // A process that crashes repeatedly counts once.
       const broken = new Set(crashes.map(({ subject }) => subject)).size;
       return [broken === 0 ? null : broken, broken];
     }
@@ -203,7 +206,7 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
   }
 }
 
-/** 1 to 9 go to the views, / to the field that finds everything. */
+/** Keyboard shortcuts: 1 to 9 select a view, and / focuses the search field. */
 function useKeys(): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {

@@ -1,6 +1,6 @@
 /**
- * Who reaches whom. A few nodes are drawn as what they are, a net; of many, each pair is a square in a table, where a
- * missing one is seen at once.
+ * The connections between nodes. A small cluster is drawn as a graph. A large cluster is drawn as a matrix with one
+ * square per pair of nodes.
  */
 import type { JSX } from 'preact';
 import type { ClusterAnswer, ObservedNode } from '../answers.ts';
@@ -11,13 +11,13 @@ import { roleOf, useSeen } from './seen.ts';
 const MEMBERS_DRAWN_MAX = 7;
 const NON_VOTERS_DRAWN_MAX = 12;
 const HEIGHT = 330;
-/** On a phone it is as wide as that, so that its words can be read. */
+/** The drawing is narrower on a phone, so that its labels are not scaled down too far. */
 const widthNow = (): number => (innerWidth < 760 ? 380 : 640);
 
-/** Null: not connected. Undefined: nobody says. Infinity: connected, and slower than a second. */
+/** The round-trip time in ms. It is Infinity above one second, null without a connection, and undefined if unknown. */
 type Reach = number | null | undefined;
 
-/** How long the way between two nodes takes, as far as either of them says. */
+/** The mean of the round-trip times that the two nodes report for their connection. */
 function reachOf(a: ObservedNode, b: ObservedNode): Reach {
   const said = [toward(a, b.node), toward(b, a.node)].filter((one) => one !== undefined);
   if (said.length === 0) return a.silent === null && b.silent === null ? undefined : null;
@@ -53,12 +53,12 @@ interface Point {
   readonly y: number;
 }
 
-/** On an ellipse, the first at its top left, so that three stand as on a desk. */
+/** Positions the voters on an ellipse, starting at the top left. */
 function around(count: number, nonVoters: number, width: number): Point[] {
   const centre = { x: width / 2, y: nonVoters > 0 ? 124 : HEIGHT / 2 - 8 };
   if (count === 1) return [centre];
   const [rx, ry] = count === 2 ? [0.27 * width, 0] : [0.3 * width, nonVoters > 0 ? 86 : 112];
-  // its upper side is level
+  // This start angle puts the first two nodes at the same height.
   const first = count === 2 ? Math.PI : -Math.PI / 2 - Math.PI / count;
   return Array.from({ length: count }, (_, i) => {
     const angle = first + (2 * Math.PI * i) / count;
@@ -168,7 +168,7 @@ function Dot({
   );
 }
 
-/** Rows and columns in the same order, so that a node that nobody reaches is a cross of red. */
+/** Rows and columns have the same order, so a partitioned voter appears as a red cross. */
 function Grid({ members, nonVoters }: Nodes): JSX.Element {
   const { cluster, short } = useSeen();
   const rows = [...members, ...nonVoters];

@@ -1,4 +1,4 @@
-/** What views are made of. */
+/** The components that the views share. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Action } from '../answers.ts';
@@ -8,12 +8,12 @@ import { useSeen, type Health } from './seen.ts';
 
 interface CardProps {
   readonly title: string;
-  /** Said beside the title, in a soft voice. */
+  /** Secondary text beside the title. */
   readonly note?: ComponentChildren;
   readonly wide?: 4 | 5 | 6 | 7 | 8 | 12;
-  /** At the right end of the title. */
+  /** Controls at the right end of the title row. */
   readonly tools?: ComponentChildren;
-  /** As high as its neighbour. */
+  /** Stretches the card to the height of its row. */
   readonly isEven?: boolean;
   readonly children: ComponentChildren;
 }
@@ -41,12 +41,12 @@ export function Pill({
   return <span class={`pill ${health}`}>{children}</span>;
 }
 
-/** A place where nothing is, and how something would get there. */
+/** The placeholder for an empty list. */
 export function Empty({ children }: { readonly children: ComponentChildren }): JSX.Element {
   return <p class="empty">{children}</p>;
 }
 
-/** In the place of a view of what is agreed on, while that is not known: which is not the same as none. */
+/** Replaces a view while its data cannot be read. An empty list would wrongly suggest that there are no items. */
 export function Unknown({ title }: { readonly title: string }): JSX.Element {
   const { workProblem } = useSeen();
   return <Card title={title}>{workProblem !== null && <p class="bad">{workProblem}</p>}</Card>;
@@ -64,7 +64,7 @@ export function NodeLink({ node }: { readonly node: string }): JSX.Element {
 export interface Column<T> {
   readonly title: string;
   readonly cell: (row: T) => ComponentChildren;
-  /** `right`: numbers. `wide`: only where there is room. */
+  /** CSS classes. `right` aligns numbers, and `wide` hides the column on narrow screens. */
   readonly look?: string;
 }
 
@@ -104,7 +104,7 @@ export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.E
   );
 }
 
-/** Narrows a list; what is typed is part of the address. */
+/** A field that filters a list. The search term is stored in the URL. */
 export function Find({ view, what }: { readonly view: View; readonly what: string }): JSX.Element {
   const { chosen } = useSeen();
   const timer = useRef(0);
@@ -128,11 +128,11 @@ export function Find({ view, what }: { readonly view: View; readonly what: strin
 interface DoProps {
   readonly action: Action;
   readonly label: string;
-  /** What it may cost, asked before it is done. */
+  /** A warning about the consequences. If it is set, the action needs a second click. */
   readonly sure?: string;
 }
 
-/** Does something after a second press, and says what became of it. */
+/** A button that runs an action and then shows its result. It is hidden on a read-only dashboard. */
 export function Do({ action, label, sure }: DoProps): JSX.Element | null {
   const { cluster } = useSeen();
   const [phase, setPhase] = useState<'idle' | 'sure' | 'busy'>('idle');
@@ -168,7 +168,7 @@ export function Do({ action, label, sure }: DoProps): JSX.Element | null {
   );
 }
 
-/** A command, to be taken along with one press. */
+/** A shell command that a click copies to the clipboard. */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   const onClick = async (): Promise<void> => {
@@ -184,7 +184,7 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   );
 }
 
-/** Says how much of a list is shown. */
+/** A note below a truncated list. */
 export function Cut({ total, shown }: { readonly total: number; readonly shown: number }): JSX.Element | null {
   if (shown >= total) return null;
   return (

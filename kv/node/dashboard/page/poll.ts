@@ -1,17 +1,17 @@
-/** What the page shows comes from here: asked for again and again, while somebody can see it. */
+/** The client of the JSON API. It polls only while the browser tab is visible. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Action, ActionAnswer } from '../answers.ts';
 
 export interface Polled<T> {
-  /** The last that came, also while nothing comes any more. */
+  /** The last successful response. It is kept while later requests fail. */
   readonly value: T | null;
-  /** Why nothing came the last time. */
+  /** The error of the last request, or null if it succeeded. */
   readonly problem: string | null;
 }
 
 const ANSWER_MS = 15_000;
 
-/** Null: nothing is asked for. What came for another path stays until the new one has come. */
+/** Polls `path` unless it is null. After the path changes, the old value remains until the first new response. */
 export function usePolled<T>(path: string | null, everyMs: number, onValue?: (value: T) => void): Polled<T> {
   const [polled, setPolled] = useState<Polled<T>>({ value: null, problem: null });
   const told = useRef(onValue);
@@ -47,14 +47,14 @@ export function usePolled<T>(path: string | null, everyMs: number, onValue?: (va
   return polled;
 }
 
-/** Rejects with a message for people. */
+/** Fetches JSON from the API. Rejects with an error whose message can be displayed. */
 export async function get<T>(path: string, signal: AbortSignal): Promise<T> {
   const response = await fetch(`data/${path}`, { signal: AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS)]) });
   if (!response.ok) throw new Error((await response.text()).trim());
   return (await response.json()) as T;
 }
 
-/** Never rejects. */
+/** Runs an action. A failure is returned as a result instead of a rejection. */
 export async function act(action: Action): Promise<ActionAnswer> {
   try {
     const headers = { 'content-type': 'application/json' };

@@ -1,4 +1,4 @@
-/** Where the page is: the view and what is chosen in it, as `#locks?find=invoices`, so that it can be linked to. */
+/** The current view and its parameters are stored in the URL fragment, like `#locks?find=invoices`, so links work. */
 import { useEffect, useState } from 'preact/hooks';
 
 export const VIEWS = [
@@ -42,7 +42,7 @@ export function useRoute(): Route {
   return route;
 }
 
-/** Goes there without a step of its own in the history: for what is typed. */
+/** Navigates without adding a history entry, so that the Back button does not replay the typing in a search field. */
 export function replaceRoute(view: View, chosen: Chosen): void {
   history.replaceState(null, '', linkTo(view, chosen));
   dispatchEvent(new HashChangeEvent('hashchange'));

@@ -1,4 +1,4 @@
-/** What all views know: the cluster as it was seen last, and how nodes are called here. */
+/** The state that all views share: the latest poll results, the route's parameters and the short names of the nodes. */
 import { createContext, type Provider } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { ClusterAnswer, ObservedNode, WorkAnswer } from '../answers.ts';
@@ -7,15 +7,15 @@ import type { Chosen } from './route.ts';
 
 export interface Seen {
   readonly cluster: ClusterAnswer;
-  /** Null until it is known. */
+  /** Null before the first response, and while the data cannot be read. */
   readonly work: WorkAnswer | null;
-  /** Why there is no `work`. */
+  /** The reason why the locks, singletons and schedules cannot be read. */
   readonly workProblem: string | null;
   readonly moments: readonly Moment[];
   readonly chosen: Chosen;
-  /** A node as people call it. */
+  /** Returns the short name of a node. */
   readonly short: (node: string) => string;
-  /** The same for all nodes that are named in a text. */
+  /** Replaces all node names in a message with their short names. */
   readonly shortAll: (text: string) => string;
 }
 
@@ -28,9 +28,9 @@ export function useSeen(): Seen {
 
 export type Health = 'well' | 'soon' | 'broken' | 'none';
 
-/** What a node is to the store, in a word, and how that is. */
+/** The label for the role or state of a node, and the severity that selects its color. */
 export function roleOf({ status }: ClusterAnswer, { node, silent }: ObservedNode): readonly [string, Health] {
-  // Such a node is listed because it has a lease. It may run without accepting connections.
+  // In Postgres and Redis mode, a node is listed because it has a lease. It may run without accepting connections.
   if (status?.backend != null && silent !== 'late')
     return silent === null ? ['running', 'well'] : ['not linked', 'none'];
   const member = status?.configuration?.members.find(({ name }) => name === node);

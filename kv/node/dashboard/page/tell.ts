@@ -1,19 +1,20 @@
 /**
- * What happened on all nodes, as one story: what several say of one thing, or one says again and again, is one line.
+ * Merges the event logs of all nodes into one list. An event that repeats, or that several nodes report, becomes one
+ * entry.
  */
 import type { Happening, ObservedNode } from '../answers.ts';
 
 export interface Told extends Happening {
-  /** Who said it last. */
+  /** The node that reported the displayed occurrence. */
   readonly node: string;
-  /** How often it was. */
+  /** The number of occurrences. */
   readonly times: number;
 }
 
-/** Within that time nodes speak of the same loss, or the same log line. */
+/** Reports that different nodes make within this time are considered to be about the same event. */
 const SAME_MS = 10_000;
 
-/** The newest first. */
+/** The newest entry comes first. With `kind`, only events of that kind are returned. */
 export function tellAll(nodes: readonly ObservedNode[], most: number, kind?: Happening['kind']): readonly Told[] {
   const all = nodes
     .flatMap(({ node, figures }) => (figures?.happened ?? []).map((one): Told => ({ ...one, node, times: 1 })))
@@ -32,7 +33,7 @@ export function tellAll(nodes: readonly ObservedNode[], most: number, kind?: Hap
 
 const AFTER_MS = 1000;
 
-/** That a child ended is no news when it is said of the child that it crashed. */
+/** A supervisor's report of an exit is redundant if the same node also has the crash report of that child. */
 function isToldByCrash({ kind, node, atMs, text }: Told, all: readonly Told[]): boolean {
   return (
     kind === 'child' &&
@@ -43,7 +44,7 @@ function isToldByCrash({ kind, node, atMs, text }: Told, all: readonly Told[]): 
   );
 }
 
-/** Each node tells it of the same event. */
+/** Several nodes report the same occurrence of these events, so only the reports of one node are counted. */
 const isOfAll = ({ kind }: Told): boolean => kind === 'up' || kind === 'down' || kind === 'said';
 
 function isSame(one: Told, other: Told): boolean {

@@ -1,4 +1,4 @@
-/** Who may see the observer page, and who may do something there. */
+/** The dashboard's access control for reads and for actions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { judge, type AccessRules, type Asked } from '../../../../kv/node/dashboard/access.ts';
@@ -7,13 +7,13 @@ const TOKEN = 'a-secret-of-some-length';
 const RULES: AccessRules = { token: TOKEN, hosts: ['ops.example.com'], mayAct: false };
 const ACTING: AccessRules = { ...RULES, mayAct: true };
 
-/** The path that was let through, or the status of the refusal. */
+/** Returns the allowed path, or the HTTP status of the refusal. */
 function outcome(asked: Partial<Asked>, rules: AccessRules = RULES): string | number {
   const access = judge({ method: 'GET', headers: { host: '127.0.0.1:9000' }, ...asked }, rules);
   return access.ok ? access.path : access.status;
 }
 
-test('the token in the address goes with each request', () => {
+test('every request needs the token in its URL', () => {
   assert.equal(outcome({ url: `/${TOKEN}/` }), '');
   assert.equal(outcome({ url: `/${TOKEN}/data/cluster?from=n1` }), 'data/cluster');
   for (const url of [
@@ -29,7 +29,7 @@ test('the token in the address goes with each request', () => {
   assert.equal(outcome({ url: '/data/cluster' }, { ...RULES, token: null }), 'data/cluster');
 });
 
-test('a name that somebody else may lead here is refused, token or not', () => {
+test('an unknown host name is refused even with the right token', () => {
   const by = (host: string | undefined): string | number => outcome({ url: `/${TOKEN}/`, headers: { host } });
   for (const host of [
     '127.0.0.1',
@@ -52,7 +52,7 @@ test('a name that somebody else may lead here is refused, token or not', () => {
     assert.equal(by(host), 421, host);
 });
 
-test('actions are refused when it only reads, and to other pages always', () => {
+test('actions are refused on a read-only dashboard, and always from another origin', () => {
   const headers = { host: 'localhost:9000', 'content-type': 'application/json' };
   const post = (more: object, rules: AccessRules): string | number =>
     outcome({ method: 'POST', url: `/${TOKEN}/do`, headers: { ...headers, ...more } }, rules);
@@ -62,7 +62,7 @@ test('actions are refused when it only reads, and to other pages always', () => 
   assert.equal(post({ origin: 'http://localhost:9001' }, ACTING), 403);
   assert.equal(post({ origin: 'https://evil.example' }, { ...ACTING, token: null }), 403);
   assert.equal(post({ origin: 'null' }, ACTING), 403);
-  // what a form can send
+  // An HTML form can send this content type.
   assert.equal(post({ 'content-type': 'text/plain' }, ACTING), 403);
   assert.equal(outcome({ method: 'DELETE', url: `/${TOKEN}/do` }, ACTING), 405);
 });

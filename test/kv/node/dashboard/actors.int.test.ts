@@ -1,4 +1,4 @@
-/** What the dashboard tells about durable actors, in Paxos and in Postgres mode. */
+/** The dashboard's data about durable actors, in Paxos and in Postgres mode. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors, type Quorate } from '../../../../kv/index.ts';
@@ -56,16 +56,16 @@ async function checkListing(quorate: Quorate): Promise<void> {
   assert.equal(await ask('actor?type=note&key=nobody'), null);
 }
 
-test('it lists active and sleeping actors, and sends a large state only on request', () =>
+test('the dashboard lists active and inactive actors, and sends a large state only on request', () =>
   withInside(async (cluster) => checkListing((await cluster.startSettledWith(PATIENT, 1, 2, 3))[0] as Quorate)));
 
-test('it lists actors in Postgres mode', { skip: skipWithoutPostgres() }, async (t) => {
+test('the dashboard lists actors in Postgres mode', { skip: skipWithoutPostgres() }, async (t) => {
   const [first, second] = await startInstances(t, 2, { postgres: (await PostgresServer.start(t)).url });
   await checkListing(first?.quorate as Quorate);
   await Promise.all([first?.quorate.stop(), second?.quorate.stop()]);
 });
 
-test('of many actors it reads a sample, finds the others by key, and shows the activations below their host', () =>
+test('the dashboard samples a large set of actors, finds the others by key, and shows activations below their host', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1 });
     const ask = await openDashboard(quorate);

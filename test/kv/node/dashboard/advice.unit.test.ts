@@ -1,3 +1,4 @@
+/** The warnings and remedies at the top of the cluster view. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adviceFor } from '../../../../kv/node/dashboard/advice.ts';
@@ -21,7 +22,7 @@ function status(states: readonly MemberState[], more: Partial<StoreStatus> = {})
   };
 }
 
-/** A node that lost another one at that time. */
+/** A node whose event log says that `subject` went down at `atMs`. */
 function losing(subject: string, atMs: number): ObservedNode {
   const down = { kind: 'down', subject, atMs } as Happening;
   return {
@@ -37,7 +38,7 @@ test('a healthy cluster gets no advice', () => {
   assert.deepEqual(adviceFor(null, [], 0), []);
 });
 
-test('a missing member is reported with its downtime and the remaining fault tolerance', () => {
+test('a missing voter is reported with its downtime and the remaining fault tolerance', () => {
   const [one, ...more] = adviceFor(status(['voting', 'voting', 'missing']), [losing('n3@h', 1000)], 253_000);
   assert.deepEqual([one?.code, one?.level, one?.command, more], ['members_missing', 'soon', null, []]);
   assert.match(one?.title ?? '', /n3@h.*4 min/);

@@ -1,4 +1,4 @@
-/** The observer page in a real browser, on a real cluster: what a person sees and does, also while a node dies. */
+/** The dashboard in a real browser, on a real cluster. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { BrowserContext, Page } from 'playwright-core';
@@ -12,7 +12,7 @@ type Shop = NodeProgram<'observe' | 'shop' | 'fill' | 'crash' | 'stop'>;
 
 const skip = skipWithoutChromium();
 
-/** Three nodes with something for each view, and the address of the page. */
+/** Starts three nodes that have data for every view, and a dashboard on the first. */
 async function openShop(test: TestContext): Promise<{ readonly nodes: readonly Shop[]; readonly url: string }> {
   const program = new URL('./shop-program.js', import.meta.url);
   const cluster = await ClusterProgram.create({ threads: 0, logger: false, ...PATIENT }, { program });
@@ -23,11 +23,11 @@ async function openShop(test: TestContext): Promise<{ readonly nodes: readonly S
   return { nodes, url };
 }
 
-/** Fails the test for whatever the browser complains about, and for requests that go elsewhere. */
+/** Collects the browser's errors, and its requests to other origins. */
 function watch(context: BrowserContext, url: string): string[] {
   const complaints: string[] = [];
   context.on('console', (line) => {
-    // while a node dies, or the page is left, a request may fail
+    // A request may fail while a node is killed or the page is closed.
     const isOfNetwork = /Failed to load resource|net::ERR/.test(line.text());
     if (line.type() === 'error' && !isOfNetwork) complaints.push(line.text());
   });
@@ -42,7 +42,7 @@ const isWide = (page: Page): Promise<boolean> =>
   page.evaluate('document.documentElement.scrollWidth > document.documentElement.clientWidth');
 
 test(
-  'all nine views, light and dark, on a screen and on a phone; by keyboard; while a node dies',
+  'the dashboard works in a browser on a three-node cluster',
   { skip },
   async (t) => {
     const { nodes, url } = await openShop(t);
@@ -52,9 +52,9 @@ test(
     await page.goto(url);
     await page.getByText('quorum, 3 of 3').first().waitFor();
 
-    await t.test('each view has what the cluster has', async () => {
+    await t.test('every view shows the data of the cluster', async () => {
       for (const [i, { title, shows }] of VIEWS.entries()) {
-        // from the second on by its key
+        // The first view is opened by a click, and the others by their keyboard shortcuts.
         if (i === 0) await page.getByRole('link', { name: title, exact: true }).click();
         else await page.keyboard.press(String(i + 1));
         await page.locator(`nav a[aria-current=page]`, { hasText: title }).waitFor();
@@ -62,7 +62,7 @@ test(
       }
     });
 
-    await t.test('nothing is wider than the screen, and colours follow the system', async () => {
+    await t.test('no view is wider than the screen, and the colors follow the system theme', async () => {
       const grounds = new Set<unknown>();
       for (const [width, colorScheme] of [
         [1280, 'light'],
@@ -87,7 +87,7 @@ test(
       await page.setViewportSize({ width: 1280, height: 840 });
     });
 
-    await t.test('a key is found by keyboard, with its life and who holds it', async () => {
+    await t.test('a key can be found by keyboard, and shows its lifetime and replicas', async () => {
       await page.evaluate("location.hash = 'cluster'");
       await page.locator('main').getByText('Who reaches whom').waitFor();
       await page.keyboard.press('/');
@@ -108,7 +108,7 @@ test(
       await card.getByText(/^clear\(\) in /).waitFor();
     });
 
-    await t.test('a schedule is run from the page, and a crash is in its tree', async () => {
+    await t.test('a schedule can be run from the dashboard, and a crash appears in the supervision tree', async () => {
       await page.evaluate("location.hash = 'schedules?find=report'");
       await page.getByText('has not run yet').waitFor();
       const report = page.locator('.schedules li', { hasText: 'report' });
@@ -120,7 +120,7 @@ test(
       await page.locator('.crashes').getByText('connect ECONNREFUSED').waitFor();
     });
 
-    await t.test('a node dies while the page looks on', async () => {
+    await t.test('the dashboard shows the loss of a node, and keeps its data when its own node is lost', async () => {
       await page.evaluate("location.hash = 'cluster'");
       await nodes[2]?.kill();
       await page.getByText('quorum, 2 of 3').first().waitFor();
@@ -137,7 +137,7 @@ test(
   },
 );
 
-test('a schedule opens its runs; without a quorum schedules are not known, rather than none', { skip }, async (t) => {
+test('a schedule lists its runs, and without a quorum the view shows an error instead of an empty list', { skip }, async (t) => {
   const { nodes, url } = await openShop(t);
   const page = await (await startBrowser(t, { viewport: { width: 1280, height: 840 } })).newPage();
   await page.goto(`${url}#schedules`);
@@ -154,7 +154,7 @@ test('fifty nodes with long names fit the screen', { skip }, async (t) => {
   const complaints = watch(context, url);
   const page = await context.newPage();
   await page.route('**/data/cluster*', async (route) => {
-    // at the end of the test nobody answers any more
+    // The node has already stopped if a request arrives at the end of the test.
     const response = await route.fetch().catch(() => null);
     if (response === null) return route.abort();
     return route.fulfill({ json: enlarged((await response.json()) as ClusterAnswer, 20, 30) });

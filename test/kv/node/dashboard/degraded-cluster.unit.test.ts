@@ -1,4 +1,4 @@
-/** What metrics and the page tell while something is wrong. */
+/** Metrics and dashboard data of a node that has a problem. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, PaxosKV, startQuorate, type Quorate } from '../../../../kv/index.ts';
@@ -35,7 +35,7 @@ test('a node without a quorum reports that to the dashboard', () =>
     );
   }));
 
-test('a thread that stands still keeps nobody waiting, and that of the store is no quorum', async (t) => {
+test('a blocked store thread is reported as a lost quorum, and does not block metrics or the dashboard', async (t) => {
   const node = { name: 'a@127.0.0.1', cookie: 's', epmd: { port: await freePort() }, logger: false } as const;
   const quorate = await startQuorate({ ...node, ...ALONE, dataDir: null, bootstrap: 'new' });
   t.after(() => quorate.stop());
@@ -49,7 +49,7 @@ test('a thread that stands still keeps nobody waiting, and that of the store is 
   quorate.node.killThread(thread);
 });
 
-test('a page takes no delay away from the next scrape, which also has buckets that were started by hand', (t) =>
+test('a dashboard poll does not reset the loop delay of the next scrape, and scrapes include manually started buckets', (t) =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     const [stats] = await quorate.node.stats();
@@ -65,7 +65,7 @@ test('a page takes no delay away from the next scrape, which also has buckets th
     });
   }));
 
-test('children that are not shown are no roots, and nobody is left waiting for a supervisor that hangs', () =>
+test('unlisted children are not shown as roots, and a query to a hanging supervisor leaves no process behind', () =>
   createTestNode().run(async (self) => {
     const children = Array.from({ length: 80 }, (_, id) => ({ ...Supervisor.childSpec({ children: [] }), id }));
     const top = await Supervisor.startLink({ children });

@@ -1,10 +1,10 @@
-/** What the tests in a browser look for, and a cluster that is larger than a test can start. */
+/** The expected content of each view, and a fake cluster that is larger than a test can start. */
 import type { ClusterAnswer, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
 
 interface Shown {
   readonly view: string;
   readonly title: string;
-  /** Of the shop, wherever it is in the view. */
+  /** Strings that the view must contain when shop-program.ts runs. */
   readonly shows: readonly string[];
 }
 
@@ -20,7 +20,7 @@ export const VIEWS: readonly Shown[] = [
   { view: 'wire', title: 'Threads, wire', shows: ['Round trip between nodes', 'Connections'] },
 ];
 
-/** The same answer as of so many members and nonVoters, all of which are like the first node. */
+/** Scales a response up to the given numbers of voters and non-voting nodes, which are copies of the first node. */
 export function enlarged(answer: ClusterAnswer, members: number, nonVoters: number): ClusterAnswer {
   const [first] = answer.nodes;
   const { status } = answer;

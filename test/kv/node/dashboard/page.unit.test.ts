@@ -1,4 +1,4 @@
-/** What the page computes itself: words for numbers and times, rates, and one story of what many nodes say. */
+/** The dashboard's pure functions: formatting, rates, merged events, size estimates and the query cache. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterAnswer, Happening, NodeFigures, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
@@ -10,7 +10,7 @@ import { linkTo, readRoute } from '../../../../kv/node/dashboard/page/route.ts';
 import { tellAll } from '../../../../kv/node/dashboard/page/tell.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 
-test('numbers and times have their units', () => {
+test('numbers, sizes and times are formatted with their units', () => {
   assert.deepEqual([count(48_210), count(2.34), count(0)], ['48,210', '2.3', '0']);
   assert.deepEqual([bytes(12), bytes(1900), bytes(52_000_000)], ['12 B', '1.9 kB', '52 MB']);
   assert.deepEqual([millis(0), millis(0.4), millis(74.2), millis(3700)], ['0 ms', '0.40 ms', '74 ms', '3.7 s']);
@@ -20,7 +20,7 @@ test('numbers and times have their units', () => {
   );
 });
 
-test('an expression of cron is said in words where that is easy, and shown as it is elsewhere', () => {
+test('common cron expressions are described in English, and others are shown unchanged', () => {
   const words: readonly (readonly [string | number, string])[] = [
     ['0 6 * * *', 'every day at 06:00'],
     ['*/5 * * * *', 'every 5 minutes'],
@@ -36,12 +36,12 @@ test('an expression of cron is said in words where that is easy, and shown as it
   for (const [given, said] of words) assert.equal(when(given), said);
 });
 
-test('nodes are called by what tells them apart', () => {
+test('the short name of a node is the part that makes it unique', () => {
   const names = shortNames(['n1@h', 'n2@h', 'app@10.0.0.1', 'app@10.0.0.2', 'web@h', 'web@x']);
   assert.deepEqual([...names.values()], ['n1', 'n2', '10.0.0.1', '10.0.0.2', 'web@h', 'x']);
 });
 
-test('of long names the ends stay, by which they differ', () => {
+test('long node names are shortened in the middle', () => {
   const names = ['payments-eu-central-1@h', 'web-frontend-7d9f8c6b5-20@h', 'web-frontend-7d9f8c6b5-21@h'];
   assert.deepEqual(
     [...shortNames(names).values()],
@@ -49,13 +49,13 @@ test('of long names the ends stay, by which they differ', () => {
   );
 });
 
-test('an address leads back to what was chosen', () => {
+test('a link restores the view and its parameters', () => {
   const chosen = { find: 'a & b', key: 'x=y' };
   assert.deepEqual(readRoute(linkTo('store', chosen)), { view: 'store', chosen });
   assert.deepEqual(readRoute('#nothing'), { view: 'cluster', chosen: {} });
 });
 
-test('the time within which a share was done lies between the bounds of its class', () => {
+test('a quantile is interpolated between the bounds of the histogram', () => {
   const bounds = [1, 10, 100];
   assert.equal(within([], bounds, 0.5), null);
   assert.equal(within([10, 0, 0, 0], bounds, 0.5), 0.5);
@@ -71,7 +71,7 @@ function answer(nowAtMs: number, counts: number, busyMs: number): ClusterAnswer 
   return { nowAtMs, nodes, boundsMs: [1] } as unknown as ClusterAnswer;
 }
 
-test('rates are made of counts, and a node that starts again counts anew', () => {
+test('rates are computed from counters, and a restart of a node does not make them negative', () => {
   const history = new History();
   for (const [atMs, counts, busyMs] of [
     [0, 100, 0],
@@ -81,7 +81,7 @@ test('rates are made of counts, and a node that starts again counts anew', () =>
   ] as const)
     history.add(answer(atMs, counts, busyMs));
   const rates = history.moments.map((one) => one.rates?.put);
-  // what is told twice is the same, and no standstill
+  // A repeated report keeps the previous rate instead of yielding 0.
   assert.deepEqual(rates, [undefined, 10, 10, 0]);
   assert.deepEqual(
     history.moments.map(({ busy }) => busy['n1']),
@@ -89,7 +89,7 @@ test('rates are made of counts, and a node that starts again counts anew', () =>
   );
 });
 
-test('one story: a loss that two nodes tell is one line, and so is a process that crashes again and again', () => {
+test('a node loss that two nodes report is one event, and so are the repeated crashes of a process', () => {
   const line = (kind: Happening['kind'], subject: string, atMs: number, text = ''): Happening => ({
     ...{ kind, subject, atMs, text, number: atMs, isBad: true, stack: [], supervisor: null, child: null },
   });
@@ -113,7 +113,7 @@ test('one story: a loss that two nodes tell is one line, and so is a process tha
   );
 });
 
-test('the size of a state is near what it takes, also when it is large, and a getter is not run', () => {
+test('the size of a large state is estimated closely, without calling getters', () => {
   assert.ok(Math.abs(sizeOf('x'.repeat(1e6)) - 1e6) < 100);
   const rows = Array.from({ length: 10_000 }, (_, i) => ({ id: i, name: 'somebody' }));
   const size = sizeOf(rows);
@@ -128,7 +128,7 @@ test('the size of a state is near what it takes, also when it is large, and a ge
   assert.ok(sizeOf({ proxy }) > 0);
 });
 
-test('the keys of a large dictionary are listed only now and then', () => {
+test('the size of a large dictionary is cached between calls', () => {
   const dictionary = Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`key ${i}`, i]));
   const before = sizeOf(dictionary);
   dictionary['one more'] = 1;
@@ -136,7 +136,7 @@ test('the keys of a large dictionary are listed only now and then', () => {
   assert.ok(Array.from({ length: 60 }, () => sizeOf(dictionary)).some((size) => size > before));
 });
 
-test('many who ask at once cause one look, and what fails is looked at again', async () => {
+test('concurrent callers share one query, and a failed query is not cached', async () => {
   const fresh = new Fresh(realEnv, 10_000);
   let looks = 0;
   const look = async (): Promise<number> => (looks += 1);
@@ -146,7 +146,7 @@ test('many who ask at once cause one look, and what fails is looked at again', a
   assert.equal(await fresh.get('c', look), 3);
 });
 
-test('what refers to each other is counted once', () => {
+test('objects in a cycle are counted once', () => {
   const players: object[] = [];
   for (let i = 0; i < 8; i++) players.push({ players });
   assert.ok(sizeOf(players) < 1000);

@@ -46,7 +46,7 @@ async function withPage(
 const post = (url: string, action: object): Promise<Response> =>
   fetch(`${url}do`, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(action) });
 
-test('it reports all nodes, and marks a node that is gone', () =>
+test('the dashboard reports all nodes, and marks a node that is down', () =>
   withPage(async ([, , third], ask) => {
     const before = await ask<ClusterAnswer>('cluster?from=n2@127.0.0.1');
     assert.deepEqual(
@@ -79,7 +79,7 @@ test('long keys are listed in a few bytes each', () =>
     assert.match((await ask<KeyAnswer>(`key?id=${shown[0]?.id}`)).problem ?? '', /more than 4096 bytes/);
   }));
 
-test('it lists keys with their lifetimes and replicas, locks, elections and schedules', () =>
+test('the dashboard lists keys with their lifetimes and replicas, locks, elections and schedules', () =>
   withPage(async ([first], ask) => {
     const { node } = first as Quorate;
     await node.run(() => PaxosKV.put(['basket', 7], { apples: 2 }, { node: 'n1@127.0.0.1' }));
@@ -128,7 +128,7 @@ class Mailer extends GenServer<string, never, string> {
   }
 }
 
-test('it shows supervision trees, crashes, processes by memory and the state of a process', () =>
+test('the dashboard shows supervision trees, crashes, processes by memory and the state of a process', () =>
   withPage(async ([, second], ask) => {
     const { node } = second as Quorate;
     const children = [{ ...Mailer.childSpec(), id: 'mailer' }];
@@ -164,7 +164,7 @@ test('it shows supervision trees, crashes, processes by memory and the state of 
     assert.equal(await ask('process?node=n9@127.0.0.1&id=0.1.2'), null);
   }));
 
-test('with actions it stops processes, releases locks, runs schedules; without it refuses', async () => {
+test('the dashboard stops processes, releases locks and runs schedules only if actions are enabled', async () => {
   await withPage(async (_nodes, _ask, url) => {
     assert.equal((await post(url, { kind: 'run', name: 'job' })).status, 403);
   });
@@ -196,7 +196,7 @@ test('with actions it stops processes, releases locks, runs schedules; without i
   );
 });
 
-/** The status of a request with that Host header. */
+/** Returns the HTTP status of a request with the given `Host` header. */
 const statusAs = (url: string, host: string): Promise<number | undefined> =>
   new Promise((resolve, reject) => {
     request(url, { headers: { host } }, (response) => (response.resume(), resolve(response.statusCode)))
@@ -221,7 +221,7 @@ test('the page has a content security policy, and requests without the token are
     assert.equal((await fetch(`${url}data/nothing`)).status, 404);
   }));
 
-test('it stops with its signal, with stop() and with the node, and reports a port in use', () =>
+test('the dashboard stops with its signal, with stop() and with its node, and reports a port in use', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, { clusterSize: 1 });
     const ending = new AbortController();
@@ -250,7 +250,7 @@ test('it stops with its signal, with stop() and with the node, and reports a por
     assert.ok(await isOver(last.url));
   }));
 
-test('other nodes can only query the reporter', () =>
+test('the reporter answers valid queries from other nodes and refuses anything else', () =>
   withInside(async (cluster) => {
     await cluster.start(1, { clusterSize: 1 });
     const stranger = await cluster.stranger('s@127.0.0.1');
@@ -285,7 +285,7 @@ test('idle connections do not block the page, and unknown paths are client error
     }
   }));
 
-test('it moves a singleton to another node', () =>
+test('the dashboard moves a singleton to another node', () =>
   withPage(
     async (nodes, ask, url) => {
       await Promise.all(nodes.map(({ node }) => node.run(() => Paxtor.whereis(Paxtor.name('mailer', Mailer)))));
@@ -328,7 +328,7 @@ test('untrusted strings are truncated and escaped, and the truncated part is not
     await eventually(async () => JSON.stringify(await ask('trees')).includes(`"${'y'.repeat(200)}…"`));
   }));
 
-test('a page whose signal is aborted while it opens does not stay open', () =>
+test('a dashboard whose signal is aborted during its start does not keep running', () =>
   withPage(async ([first]) => {
     const wanted = new AbortController();
     const opening = first?.observe({ signal: wanted.signal });

@@ -1,6 +1,6 @@
 /**
- * A node of a small shop, for the tests of the observer page: started by `child_process.fork` with its options as JSON.
- * It has something for each view, and does what it is told over IPC.
+ * A demo application that has data for every view of the dashboard. A test forks it with its options as JSON, and
+ * sends it commands over IPC.
  */
 import {
   Actor,
@@ -62,7 +62,7 @@ const options = JSON.parse(process.argv[2] ?? '{}') as QuorateOptions;
 const quorate = await startQuorate(options);
 const wait = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms));
 
-/** A machine that is busy with other tests may cost it the lock: then it gets it again. */
+/** Holds a lock indefinitely. It acquires the lock again if the lease expires on a busy machine. */
 async function holdOn(name: string): Promise<void> {
   await withLock(name, () => wait(600_000)).catch(() => holdOn(name));
 }
@@ -123,7 +123,7 @@ function startSchedules(): void {
   });
 }
 
-/** Some load, so that there is something to be seen. */
+/** Generates load for the charts. */
 async function work(): Promise<void> {
   for (let i = 0; ; i++) {
     await Promise.all([

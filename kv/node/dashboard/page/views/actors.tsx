@@ -1,4 +1,4 @@
-/** The durable actors with their node, state and timers, and one of them in detail. */
+/** The actors view: durable actors with their node, state and timers, and the details of the selected actor. */
 import type { JSX } from 'preact';
 import type { ActorsAnswer, ObservedActor } from '../../answers.ts';
 import { bytes, count, duration } from '../format.ts';

@@ -1,4 +1,4 @@
-/** The first view: what needs a person, who reaches whom, what happened, how much and how fast. */
+/** The cluster view: current problems, connections, recent events, the main metrics and the list of nodes. */
 import type { JSX } from 'preact';
 import type { Advice, ObservedNode } from '../../answers.ts';
 import { Spark, SPARK_MAX } from '../chart.tsx';
@@ -70,7 +70,7 @@ function Feed({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Eleme
   );
 }
 
-/** What goes on, and will be over without anybody's doing. */
+/** Conditions that end without an operator, such as a state transfer. */
 function Notes({ notes }: { readonly notes: readonly Advice[] }): JSX.Element | null {
   const { shortAll } = useSeen();
   if (notes.length === 0) return null;
@@ -138,7 +138,7 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
   }
 }
 
-/** The figures that say whether the cluster does what it is there for. */
+/** The four main metrics, each with a sparkline. */
 function Tiles(): JSX.Element {
   const { moments, work } = useSeen();
   const last = moments.at(-1);

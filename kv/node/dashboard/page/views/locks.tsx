@@ -1,4 +1,4 @@
-/** Locks: who has them, since when, by which token, and who waits. */
+/** The locks view: the holders, fencing tokens and waiters of each lock. */
 import type { JSX } from 'preact';
 import type { Holder, ObservedLock } from '../../answers.ts';
 import { duration } from '../format.ts';
@@ -89,7 +89,7 @@ function Release({ lock: { id, holders } }: { readonly lock: ObservedLock }): JS
   return <Do action={{ kind: 'release', id }} label="Release" sure="What is done under it may be cut short" />;
 }
 
-/** All who have a lock, and who comes next. */
+/** The holders and the queue of the selected lock. */
 function OneLock({ lock, nowAtMs }: { readonly lock: ObservedLock; readonly nowAtMs: number }): JSX.Element {
   const held = lock.holders.map((one) => ({ ...one, turn: 'has it' }));
   const rows = [...held, ...lock.waiters.map((one, i) => ({ ...one, turn: `${i + 1}` }))];

@@ -1,4 +1,6 @@
-/** The processes that hold most, in their mailbox or in memory, and one of them as it is now. */
+/**
+ * The processes view: the processes with the longest mailboxes or the most memory, and the details of the selected one.
+ */
 import type { JSX } from 'preact';
 import type { ObservedProcess, ProcessAnswer, ProcessesAnswer } from '../../answers.ts';
 import { bytes, count } from '../format.ts';

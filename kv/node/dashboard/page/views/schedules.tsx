@@ -1,4 +1,4 @@
-/** Schedules: when each comes next, what runs now, and what became of the last runs. */
+/** The schedules view: the next run, the current run and the recent outcomes of each schedule. */
 import type { JSX } from 'preact';
 import type { ObservedSchedule, ObservedTick } from '../../answers.ts';
 import { duration, millis, moment, when } from '../format.ts';
@@ -40,7 +40,7 @@ export function SchedulesView(): JSX.Element {
   );
 }
 
-/** The last runs of one schedule, the newest first. */
+/** The recent runs of the selected schedule, newest first. */
 function Runs({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; readonly nowAtMs: number }): JSX.Element {
   const { name, past } = schedule;
   const close = (
@@ -125,7 +125,10 @@ function Next({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
 const tookMs = ({ startedAtMs, endedAtMs }: ObservedTick): number =>
   startedAtMs === null ? 0 : endedAtMs - startedAtMs;
 
-/** A bar for each of the last runs: its height says how long it took, beside the others. */
+/**
+ * A bar for each recent run. Its color shows the outcome, and its height shows the duration relative to the longest
+ * run.
+ */
 function Past({ past }: { readonly past: readonly ObservedTick[] }): JSX.Element {
   const most = Math.max(1, ...past.map(tookMs));
   const failed = past.filter(({ outcome }) => outcome !== 'done').length;

@@ -1,4 +1,4 @@
-/** What there is one of in the whole cluster: singletons, and leaders with what they say of themselves. */
+/** The singletons view: the node of each singleton, and the leader of each election with its value. */
 import type { JSX } from 'preact';
 import type { WorkAnswer } from '../../answers.ts';
 import { Card, Cut, Do, Empty, Find, Table, Unknown } from '../parts.tsx';

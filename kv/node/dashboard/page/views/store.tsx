@@ -1,4 +1,4 @@
-/** The buckets, the keys of one bucket, and one key with its value, its lifetime and its replicas. */
+/** The store view: the buckets, the keys of one bucket, and the value, lifetimes and replicas of the selected key. */
 import type { JSX } from 'preact';
 import type { KeyAnswer, KeysAnswer, StoreStatus } from '../../answers.ts';
 import { bytes, count, duration } from '../format.ts';
@@ -8,7 +8,7 @@ import { linkTo } from '../route.ts';
 import { useSeen } from '../seen.ts';
 
 const DEFAULT_BUCKET = 'PaxosKV';
-/** What is kept there has views of its own. */
+/** This bucket is hidden, because locks, singletons, actors and schedules have their own views. */
 const LOCK_BUCKET = 'Paxtor';
 const NAMED_MAX = 7;
 const KEYS_MS = 3000;

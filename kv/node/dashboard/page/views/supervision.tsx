@@ -1,4 +1,4 @@
-/** What supervises what, on each node, and the last crashes. */
+/** The supervision view: the supervision trees of each node, and recent crashes. */
 import type { JSX } from 'preact';
 import type { Branch, Happening, ObservedNode, TreesAnswer } from '../../answers.ts';
 import { count, duration } from '../format.ts';
@@ -11,9 +11,9 @@ import { tellAll } from '../tell.ts';
 const TREES_MS = 3000;
 const CRASHES_MAX = 20;
 const ALIKE_MAX = 3;
-/** More nodes are folded up. */
+/** With more nodes than this, most trees start collapsed. */
 const OPEN_MAX = 3;
-/** Supervisors of quorate itself: there when somebody wants them. */
+/** Matches quorate's own supervisors, which are hidden by default. */
 const OF_STORE = /^(?:Cluster|Bucket|Paxtor|Quorate|\$)/;
 
 export function SupervisionView(): JSX.Element {
@@ -94,7 +94,9 @@ function isOfStore({ name, runs, children }: Branch): boolean {
   return names.some((one) => one !== null && (OF_STORE.test(one) || one.endsWith('.Acceptor')));
 }
 
-/** Children without names of their own are many and alike: those with most to do are shown. */
+/**
+ * A dynamic supervisor may have many similar children without ids, so only those with the longest mailboxes are shown.
+ */
 function shownOf(children: readonly Branch[]): readonly Branch[] {
   if (children.some(({ child }) => child !== null)) return children;
   return [...children].sort((a, b) => b.mailbox - a.mailbox).slice(0, ALIKE_MAX);

@@ -1,4 +1,4 @@
-/** Threads and connections, and how all of it went in the last minutes. */
+/** The metrics view: charts of the last minutes, and tables of threads and connections. */
 import type { JSX } from 'preact';
 import type { ObservedNode, PeerFigures, ThreadFigures } from '../../answers.ts';
 import { Chart, type Line } from '../chart.tsx';
@@ -130,7 +130,9 @@ interface Pair {
   readonly queuedBytes: number;
 }
 
-/** Both ends tell of a connection: it is as slow as the slower one says. The slowest come first. */
+/**
+ * Merges the reports of both ends of each connection. The longest send queue comes first, then the longest round trip.
+ */
 function pairsOf(rows: readonly (PeerFigures & { readonly from: string })[]): readonly Pair[] {
   const pairs = new Map<string, Pair>();
   for (const { from, node, roundTripMs, queuedBytes } of rows) {
