@@ -30,14 +30,14 @@ const refuse = (status: number, text: string): Access => ({ ok: false, status, t
 export function judge({ method, url = '/', headers }: Asked, rules: AccessRules): Access {
   const host = headers.host ?? '';
   if (!isKnownHost(host, rules.hosts))
-    return refuse(421, `this page is not called ${JSON.stringify(host)}: name it in the option hosts of observe`);
+    return refuse(421, `Unknown host ${JSON.stringify(host)}. Add it to the hosts option of quorate.observe().`);
   const [pathname = '/', query = ''] = url.split('?', 2);
   const path = rules.token === null ? pathname.slice(1) : pathBelow(pathname, rules.token);
-  if (path === null) return refuse(403, 'the address of this page has a token in it: take the whole of it');
+  if (path === null) return refuse(403, 'The token is missing or wrong. Open the complete URL of the dashboard.');
   if (method === 'POST') {
-    if (!rules.mayAct) return refuse(403, 'this page only reads: start it with actions: true, or --actions');
-    if (isForeign(headers, host)) return refuse(403, 'that was asked for by another page');
-  } else if (method !== 'GET') return refuse(405, 'there are GET and POST');
+    if (!rules.mayAct) return refuse(403, 'The dashboard is read-only. Start it with actions: true or --actions.');
+    if (isForeign(headers, host)) return refuse(403, 'Actions must be JSON requests from the same origin.');
+  } else if (method !== 'GET') return refuse(405, 'Only GET and POST are supported.');
   return { ok: true, path, query: new URLSearchParams(query) };
 }
 

@@ -44,37 +44,37 @@ export async function act(self: Self, action: Action, nodes: readonly string[]):
 
 /** The dashboard does not stop processes that the node needs. */
 export function stopRefusal(found: ProcessAnswer | null): ActionAnswer | null {
-  if (found === null) return refused('it has ended, or does not answer');
-  return found.isInternal ? refused(`${found.pid} is a part of its node, and ends with that`) : null;
+  if (found === null) return refused('The process has exited, or its node does not respond.');
+  return found.isInternal ? refused(`${found.pid} is a system process and cannot be stopped.`) : null;
 }
 
 /** Sends the exit signal `shutdown`, as a supervisor does, so a process that traps exits can clean up. */
 function stop(self: Self, node: string, id: string, nodes: readonly string[]): ActionAnswer {
   const pid = nodes.includes(node) ? pidOf(nameAtom(node), id) : undefined;
-  if (pid === undefined) return refused(`there is no process ${id} on ${node}`);
+  if (pid === undefined) return refused(`Process ${id} does not exist on ${node}.`);
   self.exit(pid, Exit.shutdown);
-  return done(`${pid.toString()} was told to stop`);
+  return done(`Sent a shutdown signal to ${pid.toString()}.`);
 }
 
 async function release(id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const holder = await holderOf('lock', id);
-  if (holder === null) return refused('it is no longer held');
+  if (holder === null) return refused('The lock is no longer held.');
   const { pid, leaseMs } = holder;
   await new Promise<void>((resolve, reject) => void takeAway('lock', keyOfId(id), leaseMs, resolve).catch(reject));
   return done(
-    `it is taken away from ${pid.node}, which has ${leaseMs / 1000} s to stop: keep this page's node running`,
+    `Revoked the lock. ${pid.node} has ${leaseMs / 1000} s to stop its work. Keep the dashboard's node running.`,
   );
 }
 
 async function move(self: Self, id: string): Promise<ActionAnswer> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const runner = (await holderOf('singleton', id))?.pid;
-  if (runner === undefined) return refused('it is no longer running');
+  if (runner === undefined) return refused('The singleton is no longer running.');
   await askOrNull(self, runner, tuple(MOVE, null), MOVE_MS);
   const [from, to] = [runner.node, (await holderOf('singleton', id))?.pid.node];
-  if (to === from) return refused(`no other node than ${from} can run it`);
-  return done(to === undefined ? `it left ${from}, and starts at its next use` : `it moved from ${from} to ${to}`);
+  if (to === from) return refused(`Only ${from} can run this singleton.`);
+  return done(to === undefined ? `Stopped on ${from}. The next call starts it again.` : `Moved from ${from} to ${to}.`);
 }
 
 function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
@@ -84,9 +84,9 @@ function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
 /** Does not wait for a long run to end, because the schedules view shows the outcome. */
 async function run(self: Self, name: string): Promise<ActionAnswer> {
   const asked = cron.run(name).then(
-    () => done(`${name} has run`),
-    (error: unknown) => refused(hasCode(error, 'invalid_value') ? `there is no schedule ${name}` : String(error)),
+    () => done(`Ran ${name}.`),
+    (error: unknown) => refused(hasCode(error, 'invalid_value') ? `Schedule ${name} does not exist.` : String(error)),
   );
-  const begun = pause(innerOf(self).scheduler.env, BEGIN_MS).then(() => done(`${name} is to run now`));
+  const begun = pause(innerOf(self).scheduler.env, BEGIN_MS).then(() => done(`Requested a run of ${name}.`));
   return Promise.race([asked, begun]);
 }

@@ -32,7 +32,10 @@ function aboutMissing(status: StoreStatus, nodes: readonly ObservedNode[], nowAt
   const since = Number.isFinite(downMs) ? ` (for ${durationText(downMs)})` : '';
   const title = `${names} ${missing.length === 1 ? 'is' : 'are'} down${since}.`;
   const spare = members.filter(({ state }) => state === 'voting').length - quorum;
-  const risk = spare > 0 ? `The store tolerates ${spare} more.` : 'One more failure blocks the store.';
+  const risk =
+    spare > 0
+      ? `The cluster tolerates ${spare} more ${spare === 1 ? 'failure' : 'failures'}.`
+      : 'One more failure loses the quorum.';
   const [successor] = status.nonVoters;
   const text = `${risk} Start ${names}${successor === undefined ? '' : `, or give the vote to ${successor}`}.`;
   const command = successor === undefined ? null : `quorate replace ${missing[0]} ${successor}`;

@@ -100,16 +100,14 @@ export class Diary {
 
   #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
     if (node !== this.#node.name) return;
-    const text = ended
-      ? `did not get to its event loop for ${Math.round(durationMs)} ms`
-      : 'stands still: its processes are not shown until it goes on';
+    const text = ended ? `blocked its event loop for ${Math.round(durationMs)} ms` : 'is blocking its event loop';
     this.add({ kind: 'slow', subject: `thread ${thread}`, text });
   }
 }
 
 const WORDS: Readonly<Record<SupervisorReport['context'], string>> = {
-  child_terminated: 'ended',
-  start_error: 'did not start',
-  shutdown: 'its supervisor gives up',
-  shutdown_error: 'did not shut down as told',
+  child_terminated: 'exited',
+  start_error: 'failed to start',
+  shutdown: 'exceeded the restart limit',
+  shutdown_error: 'failed to shut down',
 };

@@ -10,7 +10,7 @@ import type { Key } from '../../paxos/messages.ts';
 const KEY_BYTES_MAX = 4096;
 const TOO_LONG = '~';
 
-export const TOO_LONG_TEXT: string = `its key has more than ${KEY_BYTES_MAX} bytes: the page lists it, and can do no more`;
+export const TOO_LONG_TEXT: string = `The key has more than ${KEY_BYTES_MAX} bytes, so the dashboard can only list it.`;
 
 export const NAME_MAX = 200;
 

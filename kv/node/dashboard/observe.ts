@@ -77,7 +77,7 @@ export async function serveObserver(
   const server = await createBoundedServer((request, response) => {
     serve(request, response, { rules, answers, files: PAGE_FILES }).catch((error: unknown) =>
       hasCode(error, 'bad_frame')
-        ? answer(response, 400, 'text', 'that is not the id of a key\n')
+        ? answer(response, 400, 'text', 'Invalid key id.\n')
         : answer(response, 500, 'text', `${String(error)}\n`),
     );
   });
@@ -98,7 +98,7 @@ export async function serveObserver(
 }
 
 function assertWanted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted === true) throw new StoreError('aborted', 'not-applied', 'observe: its signal was aborted');
+  if (signal?.aborted === true) throw new StoreError('aborted', 'not-applied', 'observe: the signal was aborted');
 }
 
 const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
@@ -119,13 +119,13 @@ async function serve(
   const { path, query } = access;
   if (request.method === 'POST') {
     const done = path === 'do' ? await answers.act(await readJson(request)) : null;
-    if (done === null) return answer(response, 400, 'text', 'there is no such action\n');
+    if (done === null) return answer(response, 400, 'text', 'Unknown action.\n');
     return answer(response, 200, 'json', JSON.stringify(done, plain));
   }
   const file = files[path === '' ? 'index.html' : path];
   if (typeof file === 'string') return sendFile(request, response, path === '' ? 'html' : path, file);
   const found = path.startsWith('data/') ? answers.find(path.slice('data/'.length), query) : undefined;
-  if (found === undefined) return answer(response, 404, 'text', 'there is nothing of that name\n');
+  if (found === undefined) return answer(response, 404, 'text', 'Not found.\n');
   answer(response, 200, 'json', JSON.stringify(await found, plain));
 }
 

@@ -47,11 +47,12 @@ export function assertObserveOptions(options: ObserveOptions): void {
   assertKnown(options, NAMES, 'observe');
   assertFlags(options, ['actions'], 'observe');
   const { port = 0, host, hosts = [], token, signal } = options;
-  if (!Number.isInteger(port) || port < 0 || port > 65_535) refuse(`port must be a port, not ${describeValue(port)}`);
+  if (!Number.isInteger(port) || port < 0 || port > 65_535)
+    refuse(`port must be an integer from 0 to 65535, not ${describeValue(port)}`);
   assertHost('observe', 'host', host);
   if (!Array.isArray(hosts) || hosts.some((name) => typeof name !== 'string'))
-    refuse("hosts must be an array of names, as in ['ops.example.com']");
+    refuse("hosts must be an array of host names, such as ['ops.example.com']");
   if (token !== undefined && token !== false && !(typeof token === 'string' && TOKEN.test(token)))
-    refuse('token must be false, or have 16 letters, digits, - and _ at least');
+    refuse('token must be false, or a string of 16 to 200 letters, digits, "-" and "_"');
   if (signal !== undefined && !(signal instanceof AbortSignal)) refuse('signal must be an AbortSignal');
 }

@@ -101,7 +101,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   #find(question: Question): Promise<unknown> {
     if (question.kind === 'figures') return this.#args.figures();
     // Each query scans all processes, including those of other queries, so the total cost is quadratic without a limit.
-    if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('too many look at once'));
+    if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('Too many concurrent dashboard queries.'));
     this.#looking += 1;
     const { scheduler } = innerOf(this.self);
     return runProcess<unknown>(scheduler, async (own) => {

@@ -13,7 +13,7 @@ const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
 const ANSWER_MS = 2500;
 const NO_QUORUM =
-  'Not known: too few members answer. Until more are back no lock is given, and no singleton or job begins.';
+  'No quorum, so this data cannot be read. No lock is granted and no singleton or job starts until a quorum is back.';
 
 /** Returns the items whose name contains `find`. Must be called in a process. */
 export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {

@@ -124,7 +124,7 @@ export function Chart({ title, note, times, lines, show, least }: ChartProps): J
   return (
     <figure class="chart">
       <figcaption>
-        <b>{title}</b> <span class="soft">{more > 0 ? `the highest ${LINES_MAX} of ${lines.length}` : note}</span>
+        <b>{title}</b> <span class="soft">{more > 0 ? `top ${LINES_MAX} of ${lines.length}` : note}</span>
       </figcaption>
       <div ref={place} />
     </figure>

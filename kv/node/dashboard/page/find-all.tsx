@@ -55,13 +55,13 @@ export function FindAll(): JSX.Element {
         type="search"
         value={text}
         onInput={({ currentTarget }) => setText(currentTarget.value)}
-        placeholder="Find a key, lock, process …  /"
-        aria-label="Find anything by a part of its name"
+        placeholder="Search keys, locks, processes  /"
+        aria-label="Search by name"
         autocomplete="off"
       />
       {found !== null && text !== '' && (
         <ul class="found">
-          {found.length === 0 && <li class="soft">Nothing has that in its name.</li>}
+          {found.length === 0 && <li class="soft">No matches.</li>}
           {found.map(({ what, name, to }) => (
             <li key={to}>
               <a href={to} onClick={close}>

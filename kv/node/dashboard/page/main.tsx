@@ -59,7 +59,7 @@ function App(): JSX.Element {
   const cluster = polled.value;
   const title = cluster === null ? 'quorate' : `${quorumText(cluster)} · quorate`;
   useEffect(() => void (document.title = title), [title]);
-  if (cluster === null) return <p class="starting">{polled.problem ?? 'Asking the cluster …'}</p>;
+  if (cluster === null) return <p class="starting">{polled.problem ?? 'Loading …'}</p>;
   const names = shortNames(cluster.nodes.map(({ node }) => node));
   const short = (node: string): string => names.get(node) ?? node.split('@')[0] ?? node;
   const shortAll = (text: string): string => text.replaceAll(/[\w.-]+@[\w.:-]*\w/g, (node) => names.get(node) ?? node);
@@ -74,12 +74,12 @@ function App(): JSX.Element {
         href="#main"
         onClick={(event) => (event.preventDefault(), document.querySelector('main')?.focus())}
       >
-        Skip to the view
+        Skip to content
       </a>
       <Head cluster={cluster} short={short} onFrom={setFrom} />
       {polled.problem !== null && (
         <p class="lost" role="alert">
-          The node that serves this page does not answer. What you see is old; it is asked again.
+          The node that serves the dashboard does not respond, so this data is stale. Retrying …
         </p>
       )}
       <div class="frame">
@@ -110,8 +110,7 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
   const isWhole = status !== null && status.connected >= status.clusterSize;
   const health = status?.hasQuorum !== true ? 'broken' : 'well';
   const spare = config == null ? 0 : config.members.filter(({ state }) => state === 'voting').length - config.quorum;
-  const [members, noun] =
-    status?.backend == null ? [config?.members.length ?? 0, 'member'] : [nodes.length, 'instance'];
+  const [members, noun] = status?.backend == null ? [config?.members.length ?? 0, 'voter'] : [nodes.length, 'instance'];
   const answering = nodes.filter(({ silent }) => silent === null);
   return (
     <header class="top">
@@ -119,15 +118,15 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
         <a href={linkTo('cluster')}>quorate</a>
       </h1>
       <Pill health={health}>{quorumText(cluster)}</Pill>
-      {health === 'well' && !isWhole && spare === 0 && <Pill health="soon">one more loss stops the store</Pill>}
+      {health === 'well' && !isWhole && spare === 0 && <Pill health="soon">no fault tolerance</Pill>}
       <span class="soft sub">
         {members} {members === 1 ? noun : `${noun}s`}
-        {nodes.length > members && `, ${nodes.length - members} more`}
+        {nodes.length > members && `, ${nodes.length - members} non-voting`}
       </span>
       <span class="grow" />
       <FindAll />
       <label class="from">
-        <span class="soft">seen from</span>
+        <span class="soft">view from</span>
         <select value={seenFrom} onChange={({ currentTarget }) => onFrom(currentTarget.value)}>
           {answering.map(({ node }) => (
             <option key={node} value={node} title={node}>
@@ -155,7 +154,7 @@ function Nav({ route, seen }: { readonly route: Route; readonly seen: Seen }): J
             ref={isHere ? here : null}
             href={linkTo(view)}
             aria-current={isHere ? 'page' : undefined}
-            title={`Key ${i + 1}`}
+            title={`Shortcut: ${i + 1}`}
           >
             {title} {broken > 0 && <b class="bad">{broken === amount ? broken : `${broken} failed`}</b>}
             {broken === 0 && amount !== null && <b>{count(amount)}</b>}

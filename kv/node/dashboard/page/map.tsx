@@ -72,7 +72,7 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
   const places = around(members.length, nonVoters.length, width);
   const pairs = members.flatMap((a, i) => members.slice(i + 1).map((b, j) => [a, b, i, i + 1 + j] as const));
   return (
-    <svg class="net" viewBox={`0 0 ${width} ${HEIGHT}`} role="group" aria-label="Who reaches whom">
+    <svg class="net" viewBox={`0 0 ${width} ${HEIGHT}`} role="group" aria-label="Connections between nodes">
       {pairs.map(([a, b, i, j]) => (
         <Way
           key={`${a.node} ${b.node}`}
@@ -106,7 +106,7 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
       ))}
       {members.length === 0 && nonVoters.length === 0 && (
         <text x={width / 2} y={HEIGHT / 2} text-anchor="middle">
-          {short(cluster.seenFrom)} knows no other node yet
+          {short(cluster.seenFrom)} has not discovered other nodes yet
         </text>
       )}
     </svg>

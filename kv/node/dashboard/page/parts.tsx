@@ -163,7 +163,7 @@ export function Do({ action, label, sure }: DoProps): JSX.Element | null {
       onClick={onClick}
       title={sure}
     >
-      {phase === 'sure' ? `${label}: sure?` : phase === 'busy' ? 'wait …' : label}
+      {phase === 'sure' ? `Confirm ${label.toLowerCase()}` : phase === 'busy' ? 'Working …' : label}
     </button>
   );
 }
@@ -189,7 +189,7 @@ export function Cut({ total, shown }: { readonly total: number; readonly shown: 
   if (shown >= total) return null;
   return (
     <p class="soft cut">
-      {shown} of {total.toLocaleString('en-US')} are shown. Type a part of a name to find the others.
+      Showing {shown} of {total.toLocaleString('en-US')}. Use the filter to find the others.
     </p>
   );
 }

@@ -10,7 +10,7 @@ export const VIEWS = [
   ['schedules', 'Schedules'],
   ['supervision', 'Supervision'],
   ['processes', 'Processes'],
-  ['wire', 'Threads, wire'],
+  ['wire', 'Metrics'],
 ] as const;
 
 export type View = (typeof VIEWS)[number][0];

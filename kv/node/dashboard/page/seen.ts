@@ -32,11 +32,11 @@ export type Health = 'well' | 'soon' | 'broken' | 'none';
 export function roleOf({ status }: ClusterAnswer, { node, silent }: ObservedNode): readonly [string, Health] {
   // In Postgres and Redis mode, a node is listed because it has a lease. It may run without accepting connections.
   if (status?.backend != null && silent !== 'late')
-    return silent === null ? ['running', 'well'] : ['not linked', 'none'];
+    return silent === null ? ['running', 'well'] : ['not connected', 'none'];
   const member = status?.configuration?.members.find(({ name }) => name === node);
   if (member?.state === 'missing' || silent === 'gone') return ['down', 'broken'];
-  if (silent === 'late') return ['does not answer', 'soon'];
-  if (member?.state === 'catching_up') return ['catching up', 'soon'];
+  if (silent === 'late') return ['unresponsive', 'soon'];
+  if (member?.state === 'catching_up') return ['state transfer', 'soon'];
   if (member?.state === 'failed') return ['disk failed', 'broken'];
-  return member === undefined ? ['non-voting', 'none'] : ['votes', 'well'];
+  return member === undefined ? ['non-voting', 'none'] : ['voter', 'well'];
 }

@@ -9,15 +9,15 @@ interface Shown {
 }
 
 export const VIEWS: readonly Shown[] = [
-  { view: 'cluster', title: 'Cluster', shows: ['Who reaches whom', 'Operations', 'What happened'] },
+  { view: 'cluster', title: 'Cluster', shows: ['Recent events', 'Throughput', 'p99 latency'] },
   { view: 'store', title: 'Store', shows: ['PaxosKV', 'session/anna'] },
   { view: 'locks', title: 'Locks', shows: ['invoices', 'migrate/2026'] },
   { view: 'actors', title: 'Actors', shows: ['anna', 'abandon'] },
   { view: 'singletons', title: 'Singletons', shows: ['room/lobby', 'dispatcher', 'the last deploy'] },
   { view: 'schedules', title: 'Schedules', shows: ['charge cards', 'every day at 06:00 Europe/Berlin'] },
   { view: 'supervision', title: 'Supervision', shows: ['billing', 'and 57 more'] },
-  { view: 'processes', title: 'Processes', shows: ['Ledger', 'alike'] },
-  { view: 'wire', title: 'Threads, wire', shows: ['Round trip between nodes', 'Connections'] },
+  { view: 'processes', title: 'Processes', shows: ['Ledger', 'similar'] },
+  { view: 'wire', title: 'Metrics', shows: ['Event loop utilization', 'Connections'] },
 ];
 
 /** Scales a response up to the given numbers of voters and non-voting nodes, which are copies of the first node. */

@@ -98,7 +98,12 @@ test('a node loss that two nodes report is one event, and so are the repeated cr
   const crashes = [1, 2, 3].map((i) => line('crash', 'mailer', i * 60_000, 'refused'));
   const told = tellAll(
     [
-      node('n1', line('down', 'n3', 500_000, 'reset'), ...crashes, line('child', 'billing', 180_100, 'ended: refused')),
+      node(
+        'n1',
+        line('down', 'n3', 500_000, 'reset'),
+        ...crashes,
+        line('child', 'billing', 180_100, 'exited: refused'),
+      ),
       node('n2', line('down', 'n3', 500_900, 'closed'), line('down', 'n3', 900_000, 'closed')),
     ],
     10,

@@ -22,12 +22,12 @@ export function ActorsView(): JSX.Element {
       <Card
         title="Actors"
         note={value === null ? '' : `${count(value.total)}${isPartial ? ' or more' : ''}`}
-        tools={<Find view="actors" what="Find by type or key" />}
+        tools={<Find view="actors" what="Filter by type or key" />}
       >
         {problem !== null && <p class="bad">{problem}</p>}
         {isPartial && (
           <p class="soft">
-            Only the first actors of {value.partialTypes.join(', ')} are listed. Type a whole key to find any other.
+            Only the first actors of {value.partialTypes.join(', ')} are listed. Enter a complete key to find any other.
           </p>
         )}
         {value?.total === 0 && (
@@ -85,7 +85,7 @@ interface ActorProps {
 }
 
 function Place({ actor: { node } }: ActorProps): JSX.Element {
-  return node === null ? <span class="soft">asleep</span> : <NodeLink node={node} />;
+  return node === null ? <span class="soft">inactive</span> : <NodeLink node={node} />;
 }
 
 function State({ actor: { state, stateBytes } }: ActorProps): JSX.Element {

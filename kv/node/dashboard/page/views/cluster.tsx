@@ -22,10 +22,10 @@ export function ClusterView(): JSX.Element {
           <Need key={advice.title} advice={advice} />
         ))}
       <Notes notes={cluster.advice.filter(({ level }) => level === 'note')} />
-      <Card title="Who reaches whom" note="round trip" wide={7} isEven>
+      <Card title="Connections" note="round-trip time" wide={7} isEven>
         <ReachMap />
       </Card>
-      <Card title="What happened" wide={5} isEven>
+      <Card title="Recent events" wide={5} isEven>
         <Feed nodes={cluster.nodes} />
       </Card>
       <Tiles />
@@ -55,9 +55,9 @@ function Feed({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Eleme
   const { cluster } = useSeen();
   const told = tellAll(nodes, HAPPENED_MAX);
   if (told.length === 0)
-    return <Empty>Nothing since the nodes started. Crashes, lost nodes and what the store says come here.</Empty>;
+    return <Empty>No events yet. Crashes, lost connections, stalls and log messages appear here.</Empty>;
   return (
-    <ol class="feed" tabIndex={0} aria-label="What happened, the newest first">
+    <ol class="feed" tabIndex={0} aria-label="Recent events, newest first">
       {told.map((one) => (
         <li key={`${one.node} ${one.number}`}>
           <time title={new Date(one.atMs).toISOString()}>
@@ -130,7 +130,7 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
           </a>{' '}
           {one.kind === 'crash' ? 'crashed' : ''} <span class="mono">{one.text}</span>
           <span class="soft">
-            {one.times > 1 ? ` ${one.times} times, the last on ` : ' on '}
+            {one.times > 1 ? ` ${one.times} times, most recently on ` : ' on '}
             {short(one.node)}
           </span>
         </span>
@@ -148,38 +148,34 @@ function Tiles(): JSX.Element {
   const delay = ({ delayMs }: Moment): number => Math.max(0, ...Object.values(delayMs));
   const operations = last === undefined ? null : total(last);
   return (
-    <section class="card c12 tiles" aria-label="How much, how fast">
+    <section class="card c12 tiles" aria-label="Main metrics">
       <Tile
-        label="Operations"
+        label="Throughput"
         figure={operations === null ? '–' : count(operations)}
-        unit="a second"
+        unit="operations/s"
         values={all(total)}
         view="wire"
       />
       <Tile
-        label="99 of 100 done within"
+        label="p99 latency"
         figure={last?.slowestMs == null ? '–' : millis(last.slowestMs)}
-        unit={last?.halfMs == null ? 'nothing was asked for' : `half within ${millis(last.halfMs)}`}
+        unit={last?.halfMs == null ? 'no operations' : `p50 ${millis(last.halfMs)}`}
         values={all((one) => one.slowestMs)}
         view="wire"
       />
       <Tile
-        label="Waiting for a lock"
+        label="Lock waiters"
         figure={work === null ? '–' : count(work.waiting)}
         unit={
-          work === null
-            ? 'not known'
-            : longest === null
-              ? 'nobody waits'
-              : `longest ${duration(longest.ms)}, ${longest.name}`
+          work === null ? 'unknown' : longest === null ? 'waiting' : `longest ${duration(longest.ms)}, ${longest.name}`
         }
         values={all((one) => one.waiting)}
         view="locks"
       />
       <Tile
-        label="Event loops late by"
+        label="Event loop delay"
         figure={last === undefined ? '–' : millis(delay(last))}
-        unit="at most"
+        unit="slowest thread"
         values={all(delay)}
         view="wire"
       />
@@ -213,7 +209,7 @@ function Tile({ label, figure, unit, values, view }: TileProps): JSX.Element {
       <span class="figure">
         {amount} <small>{of === '' ? unit : `${of}, ${unit}`}</small>
       </span>
-      {values.length > 1 && <Spark values={values} label={`${label}, the last minutes`} />}
+      {values.length > 1 && <Spark values={values} label={`${label} over the last minutes`} />}
     </a>
   );
 }
@@ -230,14 +226,14 @@ function Nodes(): JSX.Element {
         keyOf={({ node }) => node}
         columns={[
           { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
-          { title: 'Does', cell: (node) => <Role node={node} /> },
+          { title: 'Status', cell: (node) => <Role node={node} /> },
           {
-            title: 'Runs for',
+            title: 'Uptime',
             look: 'wide',
             cell: ({ figures }) => (figures === null ? '' : duration(figures.nowAtMs - figures.startedAtMs)),
           },
           {
-            title: 'Busy',
+            title: 'Utilization',
             look: 'right',
             cell: ({ node }) => (busy[node] === undefined ? '–' : `${Math.round(busy[node] * 100)} %`),
           },
@@ -261,6 +257,6 @@ function Nodes(): JSX.Element {
 export function Role({ node }: { readonly node: ObservedNode }): JSX.Element {
   const { cluster } = useSeen();
   const [role, health] = roleOf(cluster, node);
-  if (node.silent === 'stranger') return <span class="soft">runs a version that says nothing here</span>;
+  if (node.silent === 'stranger') return <span class="soft">sends no dashboard data</span>;
   return health === 'none' ? <span class="soft">{role}</span> : <Pill health={health}>{role}</Pill>;
 }

@@ -15,15 +15,15 @@ export function LocksView(): JSX.Element {
   return (
     <>
       {opened !== undefined && <OneLock lock={opened} nowAtMs={nowAtMs} />}
-      <Card title="Locks" note={note} tools={<Find view="locks" what="Find a lock" />}>
+      <Card title="Locks" note={note} tools={<Find view="locks" what="Filter by name" />}>
         {locks.total === 0 && (
           <Empty>
             {chosen['find'] === undefined ? (
               <>
-                No lock is held. <code>withLock('invoices', fn)</code> makes one.
+                No lock is held. <code>withLock('invoices', fn)</code> acquires one.
               </>
             ) : (
-              `No lock has “${chosen['find']}” in its name.`
+              `No lock matches “${chosen['find']}”.`
             )}
           </Empty>
         )}
@@ -34,11 +34,15 @@ export function LocksView(): JSX.Element {
             chosen={opened?.id}
             columns={[
               { title: 'Name', look: 'name', cell: (lock) => <Name lock={lock} isOpen={lock === opened} /> },
-              { title: 'Held by', cell: ({ holders }) => <Holders holders={holders} /> },
-              { title: 'For', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-              { title: 'Token', look: 'wide', cell: ({ holders }) => <Token token={holders[0]?.token ?? null} /> },
+              { title: 'Holder', cell: ({ holders }) => <Holders holders={holders} /> },
+              { title: 'Held for', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
               {
-                title: 'Waiting',
+                title: 'Fencing token',
+                look: 'wide',
+                cell: ({ holders }) => <Token token={holders[0]?.token ?? null} />,
+              },
+              {
+                title: 'Waiters',
                 look: 'right',
                 cell: ({ waiting: all }) => (all === 0 ? <span class="soft">–</span> : all),
               },
@@ -54,13 +58,13 @@ export function LocksView(): JSX.Element {
 
 export function Holders({ holders }: { readonly holders: readonly Holder[] }): JSX.Element {
   const [first, ...more] = holders;
-  if (first === undefined) return <span class="soft">about to be given</span>;
+  if (first === undefined) return <span class="soft">being granted</span>;
   return (
     <span title={holders.map(({ process }) => process).join('\n')}>
       <NodeLink node={first.node} />
       {more.length > 0 && <span class="soft"> and {more.length} more</span>}
       {more.length === 0 && first.permits !== 1 && (
-        <span class="soft">{first.permits === null ? ' shared' : ` one of ${first.permits}`}</span>
+        <span class="soft">{first.permits === null ? ' shared' : ` 1 of ${first.permits} permits`}</span>
       )}
     </span>
   );
@@ -86,12 +90,12 @@ function Name({ lock, isOpen }: { readonly lock: ObservedLock; readonly isOpen: 
 
 function Release({ lock: { id, holders } }: { readonly lock: ObservedLock }): JSX.Element | null {
   if (holders.length === 0) return null;
-  return <Do action={{ kind: 'release', id }} label="Release" sure="What is done under it may be cut short" />;
+  return <Do action={{ kind: 'release', id }} label="Release" sure="This interrupts the work of the holder." />;
 }
 
 /** The holders and the queue of the selected lock. */
 function OneLock({ lock, nowAtMs }: { readonly lock: ObservedLock; readonly nowAtMs: number }): JSX.Element {
-  const held = lock.holders.map((one) => ({ ...one, turn: 'has it' }));
+  const held = lock.holders.map((one) => ({ ...one, turn: 'holder' }));
   const rows = [...held, ...lock.waiters.map((one, i) => ({ ...one, turn: `${i + 1}` }))];
   const { chosen } = useSeen();
   const tools = (
@@ -103,16 +107,16 @@ function OneLock({ lock, nowAtMs }: { readonly lock: ObservedLock; readonly nowA
     </>
   );
   return (
-    <Card title={lock.name} note={lock.waiting === 0 ? 'nobody waits' : `${lock.waiting} waiting`} tools={tools}>
+    <Card title={lock.name} note={lock.waiting === 0 ? 'no waiters' : `${lock.waiting} waiting`} tools={tools}>
       <Table
         rows={rows}
         keyOf={({ turn, process, sinceAtMs }) => `${turn} ${process} ${sinceAtMs}`}
         columns={[
-          { title: 'Turn', look: 'narrow', cell: ({ turn }) => turn },
+          { title: 'Position', look: 'narrow', cell: ({ turn }) => turn },
           { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
           { title: 'Process', look: 'wide mono soft', cell: ({ process }) => process },
-          { title: 'Token', look: 'mono soft long', cell: ({ token }) => token ?? '' },
-          { title: 'For', look: 'right', cell: ({ sinceAtMs }) => duration(nowAtMs - sinceAtMs) },
+          { title: 'Fencing token', look: 'mono soft long', cell: ({ token }) => token ?? '' },
+          { title: 'Duration', look: 'right', cell: ({ sinceAtMs }) => duration(nowAtMs - sinceAtMs) },
         ]}
       />
     </Card>

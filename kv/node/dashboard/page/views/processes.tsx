@@ -20,7 +20,7 @@ export function ProcessesView(): JSX.Element {
     PROCESSES_MS,
   );
   const order = (
-    <span class="choice" role="group" aria-label="The first are those with most">
+    <span class="choice" role="group" aria-label="Sort order">
       {(['mailbox', 'memory'] as const).map((one) => (
         <a key={one} href={linkTo('processes', { ...chosen, by: one })} aria-current={one === by ? 'true' : undefined}>
           by {one}
@@ -41,15 +41,15 @@ export function ProcessesView(): JSX.Element {
         tools={
           <>
             {order}
-            <Find view="processes" what="Find by name" />
+            <Find view="processes" what="Filter by name" />
           </>
         }
       >
         {problem !== null && <p class="bad">{problem}</p>}
         {value !== null && value.silent.length > 0 && (
-          <p class="soft">{value.silent.map(short).join(', ')}: no answer</p>
+          <p class="soft">No response from {value.silent.map(short).join(', ')}.</p>
         )}
-        {value?.shown.length === 0 && <Empty>No process has “{chosen['find']}” in its name.</Empty>}
+        {value?.shown.length === 0 && <Empty>No process matches “{chosen['find']}”.</Empty>}
         {value !== null && value.shown.length > 0 && (
           <Table
             rows={value.shown}
@@ -62,16 +62,16 @@ export function ProcessesView(): JSX.Element {
                 cell: (one) => (
                   <>
                     <a href={open(one)}>{one.name ?? one.runs}</a>
-                    {one.alike > 1 && <span class="soft"> {count(one.alike)} alike</span>}
+                    {one.alike > 1 && <span class="soft"> {count(one.alike)} similar</span>}
                   </>
                 ),
               },
-              { title: 'Runs', look: 'wide soft', cell: ({ name, runs }) => (name === null ? '' : runs) },
+              { title: 'Code', look: 'wide soft', cell: ({ name, runs }) => (name === null ? '' : runs) },
               { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
               { title: 'Thread', look: 'right wide', cell: ({ thread }) => thread },
               { title: 'Mailbox', look: 'right', cell: ({ mailbox }) => <Amount value={mailbox} show={count} /> },
-              { title: 'Holds', look: 'right', cell: ({ bytes: held }) => <Amount value={held} show={bytes} /> },
-              { title: 'State', look: 'wide soft', cell: ({ isWaiting }) => (isWaiting ? 'waits' : 'works') },
+              { title: 'Memory', look: 'right', cell: ({ bytes: held }) => <Amount value={held} show={bytes} /> },
+              { title: 'Status', look: 'wide soft', cell: ({ isWaiting }) => (isWaiting ? 'waiting' : 'running') },
             ]}
           />
         )}
@@ -97,8 +97,8 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
   );
   if (one === null || one.id !== id)
     return (
-      <Card title="One process" tools={close}>
-        <Empty>It has ended, or its node does not answer.</Empty>
+      <Card title="Process details" tools={close}>
+        <Empty>The process has exited, or its node does not respond.</Empty>
       </Card>
     );
   const tools = (
@@ -107,7 +107,7 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
         <Do
           action={{ kind: 'stop', node, id }}
           label="Stop"
-          sure="It is told to end; its supervisor may start it again"
+          sure="This sends a shutdown signal. A supervisor may restart the process."
         />
       )}
       {close}
@@ -116,17 +116,17 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
   return (
     <Card title={one.name ?? one.runs} note={<code>{one.pid}</code>} tools={tools}>
       <dl class="facts">
-        <Fact name="Runs">{`${one.runs}, a ${one.kind}${one.trapsExits ? ' that traps exits' : ''}`}</Fact>
+        <Fact name="Code">{`${one.runs}, a ${one.kind}${one.trapsExits ? ' that traps exits' : ''}`}</Fact>
         <Fact name="Node">
           <NodeLink node={one.node} />, thread {one.thread}
         </Fact>
-        <Fact name="Now">{one.isWaiting ? 'waits for a message' : 'works'}</Fact>
-        <Fact name="Holds">{`about ${bytes(one.bytes)}`}</Fact>
+        <Fact name="Status">{one.isWaiting ? 'waiting for a message' : 'running'}</Fact>
+        <Fact name="Memory">{`about ${bytes(one.bytes)}`}</Fact>
         <Fact name="Mailbox">{count(one.mailbox)}</Fact>
       </dl>
       {one.state !== null && <Texts title="State" texts={[one.state]} />}
-      <Texts title="First in its mailbox" texts={one.messages} />
-      <Texts title="Linked to" texts={one.links} />
+      <Texts title="Oldest messages" texts={one.messages} />
+      <Texts title="Links" texts={one.links} />
       <Texts title="Monitors" texts={one.monitors} />
       <Texts title="Monitored by" texts={one.monitoredBy} />
     </Card>

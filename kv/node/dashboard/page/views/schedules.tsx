@@ -16,16 +16,15 @@ export function SchedulesView(): JSX.Element {
   return (
     <>
       {opened !== undefined && <Runs schedule={opened} nowAtMs={nowAtMs} />}
-      <Card title="Schedules" note={`${schedules.total}`} tools={<Find view="schedules" what="Find by name" />}>
+      <Card title="Schedules" note={`${schedules.total}`} tools={<Find view="schedules" what="Filter by name" />}>
         {schedules.total === 0 && (
           <Empty>
             {chosen['find'] === undefined ? (
               <>
-                There is none. <code>cron('report', '0 6 * * *', job)</code> on every instance makes one, and each time
-                it runs on one of them.
+                No schedules exist. Call <code>cron('report', '0 6 * * *', job)</code> on every instance to create one.
               </>
             ) : (
-              `No schedule has “${chosen['find']}” in its name.`
+              `No schedule matches “${chosen['find']}”.`
             )}
           </Empty>
         )}
@@ -49,13 +48,13 @@ function Runs({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
     </a>
   );
   return (
-    <Card title={name} note={past.length === 0 ? 'has not run yet' : 'its last runs'} tools={close}>
+    <Card title={name} note={past.length === 0 ? 'has not run yet' : 'recent runs'} tools={close}>
       <Table
         rows={[...past].reverse()}
         keyOf={({ tick, endedAtMs }) => `${tick} ${endedAtMs}`}
         columns={[
-          { title: 'Planned for', cell: ({ tick }) => <span class="mono">{tick.slice(name.length + 1)}</span> },
-          { title: 'What became of it', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
+          { title: 'Scheduled time', cell: ({ tick }) => <span class="mono">{tick.slice(name.length + 1)}</span> },
+          { title: 'Outcome', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
           { title: 'Error', look: 'wide', cell: ({ error }) => <span class="bad mono">{error}</span> },
         ]}
       />
@@ -86,12 +85,12 @@ function Line({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
       <div class="last">
         {running.map(({ tick, node, startedAtMs }) => (
           <span key={tick}>
-            runs on <NodeLink node={node} /> for {duration(nowAtMs - startedAtMs)}
+            running on <NodeLink node={node} /> for {duration(nowAtMs - startedAtMs)}
           </span>
         ))}
         {running.length === 0 && last !== undefined && <Outcome tick={last} nowAtMs={nowAtMs} />}
         {running.length === 0 && last === undefined && <span class="soft">has not run yet</span>}
-        {due.length > 0 && running.length > 0 && <span class="soft"> {due.length} wait</span>}
+        {due.length > 0 && running.length > 0 && <span class="soft"> {due.length} queued</span>}
         {isFailing && last.error !== null && (
           <span class="bad mono error" title={last.error}>
             {last.error}
@@ -113,11 +112,11 @@ function Next({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
         <Pill health="soon">paused</Pill>
       </div>
     );
-  if (nextAtMs === null) return <div class="next soft">never comes again</div>;
+  if (nextAtMs === null) return <div class="next soft">no further runs</div>;
   return (
     <div class="next">
       <span>{nextAtMs - nowAtMs < 1000 ? 'now' : `in ${duration(nextAtMs - nowAtMs)}`}</span>
-      <span class="soft">{moment(nextAtMs, nowAtMs)} your time</span>
+      <span class="soft">{moment(nextAtMs, nowAtMs)} local time</span>
     </div>
   );
 }
@@ -134,7 +133,7 @@ function Past({ past }: { readonly past: readonly ObservedTick[] }): JSX.Element
   const failed = past.filter(({ outcome }) => outcome !== 'done').length;
   const blank = Array.from({ length: PAST_MAX - past.length }, (_, i) => <i key={`blank ${i}`} class="blank" />);
   return (
-    <div class="past" role="img" aria-label={`of the last ${past.length} runs ${failed} did not go well`}>
+    <div class="past" role="img" aria-label={`${past.length - failed} of the last ${past.length} runs succeeded`}>
       {blank}
       {past.map((one) => (
         <i

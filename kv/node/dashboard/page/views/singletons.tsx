@@ -19,14 +19,19 @@ export function SingletonsView(): JSX.Element {
 function Singletons({ work: { singletons, nowAtMs } }: { readonly work: WorkAnswer }): JSX.Element {
   const { chosen } = useSeen();
   return (
-    <Card title="Singletons" note={`${singletons.total} run`} tools={<Find view="singletons" what="Find by name" />}>
+    <Card
+      title="Singletons"
+      note={`${singletons.total} running`}
+      tools={<Find view="singletons" what="Filter by name" />}
+    >
       {singletons.total === 0 && (
         <Empty>
           {chosen['find'] !== undefined ? (
-            `No singleton has “${chosen['find']}” in its name.`
+            `No singleton matches “${chosen['find']}”.`
           ) : (
             <>
-              None runs. <code>Paxtor.name('visits', Visits)</code> is one; its first use starts it.
+              No singleton is running. <code>Paxtor.name('visits', Visits)</code> defines one, which starts on its first
+              call.
             </>
           )}
         </Empty>
@@ -37,14 +42,18 @@ function Singletons({ work: { singletons, nowAtMs } }: { readonly work: WorkAnsw
           keyOf={({ id }) => id}
           columns={[
             { title: 'Name', look: 'name', cell: ({ name }) => name },
-            { title: 'Runs on', cell: ({ holders }) => <Holders holders={holders} /> },
-            { title: 'For', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-            { title: 'Stand by', look: 'right wide', cell: ({ waiting }) => waiting || <span class="soft">–</span> },
+            { title: 'Node', cell: ({ holders }) => <Holders holders={holders} /> },
+            { title: 'Uptime', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
+            { title: 'Standbys', look: 'right wide', cell: ({ waiting }) => waiting || <span class="soft">–</span> },
             {
               title: '',
               look: 'right',
               cell: ({ id }) => (
-                <Do action={{ kind: 'move', id }} label="Move" sure="It ends here, and goes on elsewhere" />
+                <Do
+                  action={{ kind: 'move', id }}
+                  label="Move"
+                  sure="This stops the singleton and starts it on another node."
+                />
               ),
             },
           ]}
@@ -62,10 +71,10 @@ function Leaders({ work: { leaders, nowAtMs } }: { readonly work: WorkAnswer }):
       {leaders.total === 0 && (
         <Empty>
           {chosen['find'] !== undefined ? (
-            'None of that name.'
+            `No election matches “${chosen['find']}”.`
           ) : (
             <>
-              No leader is elected. <code>leader.campaign('scheduler', &#123; url &#125;)</code> waits to be elected.
+              No leader is elected. <code>leader.campaign('scheduler', &#123; url &#125;)</code> enters an election.
             </>
           )}
         </Empty>
@@ -76,12 +85,16 @@ function Leaders({ work: { leaders, nowAtMs } }: { readonly work: WorkAnswer }):
           keyOf={({ id }) => id}
           columns={[
             { title: 'Election', look: 'name', cell: ({ name }) => name },
-            { title: 'Led by', cell: ({ holders }) => <Holders holders={holders} /> },
-            { title: 'For', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-            { title: 'Says', look: 'mono long', cell: ({ says }) => says ?? <span class="soft">nothing yet</span> },
-            { title: 'Token', look: 'wide', cell: ({ holders }) => <Token token={holders[0]?.token ?? null} /> },
+            { title: 'Leader', cell: ({ holders }) => <Holders holders={holders} /> },
+            { title: 'Leader for', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
+            { title: 'Value', look: 'mono long', cell: ({ says }) => says ?? <span class="soft">–</span> },
             {
-              title: 'Candidates',
+              title: 'Fencing token',
+              look: 'wide',
+              cell: ({ holders }) => <Token token={holders[0]?.token ?? null} />,
+            },
+            {
+              title: 'Other candidates',
               look: 'right wide',
               cell: ({ waiting }) => waiting || <span class="soft">–</span>,
             },

@@ -44,7 +44,7 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
           chosen={rows.length > 1 ? chosen : undefined}
           columns={[
             { title: 'Name', look: 'name', cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a> },
-            { title: 'Runs on', cell: ({ nodes }) => status?.backend ?? <Nodes nodes={nodes} /> },
+            { title: 'Stored on', cell: ({ nodes }) => status?.backend ?? <Nodes nodes={nodes} /> },
             { title: 'Quorum', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
             { title: 'Keys', look: 'right', cell: ({ bucket }) => most(bucket, 'keys') },
             { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => most(bucket, 'tombstones') },
@@ -83,17 +83,17 @@ function Keys({ keys, problem, bucket }: KeysProps): JSX.Element {
       title="Keys"
       note={shown === null ? '' : `${count(shown.total)} in ${bucket}`}
       wide={5}
-      tools={<Find view="store" what="Find a key" />}
+      tools={<Find view="store" what="Filter by key" />}
     >
       {why !== null && <p class="bad">{why}</p>}
       {shown?.total === 0 && why === null && (
         <Empty>
           {chosen['find'] === undefined ? (
             <>
-              Nothing is stored here. <code>PaxosKV.put('apple', 1)</code> puts a key.
+              This bucket is empty. <code>kv.set('apple', 1)</code> writes a key.
             </>
           ) : (
-            `No key has “${chosen['find']}” in it.`
+            `No key matches “${chosen['find']}”.`
           )}
         </Empty>
       )}
@@ -120,31 +120,23 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
   const key = polled.value;
   if (id === undefined || key === null || key.id !== id)
     return (
-      <Card title="One key" wide={7}>
-        <Empty>
-          {id === undefined
-            ? 'Choose a key to see its value, what its life hangs on, and which member holds it.'
-            : 'Looking …'}
-        </Empty>
+      <Card title="Key details" wide={7}>
+        <Empty>{id === undefined ? 'Select a key to see its value and lifetime.' : 'Loading …'}</Empty>
       </Card>
     );
   const problem = polled.problem ?? key.problem;
   return (
-    <Card
-      title={key.name}
-      note={key.value === null ? '' : key.isOnce ? 'written once' : 'a register, may change'}
-      wide={7}
-    >
+    <Card title={key.name} note={key.value === null ? '' : key.isOnce ? 'write-once' : 'mutable'} wide={7}>
       {problem !== null && <p class="bad">{problem}</p>}
-      {key.value === null && problem === null && <Empty>It is not there, or no longer.</Empty>}
+      {key.value === null && problem === null && <Empty>The key does not exist.</Empty>}
       {key.value !== null && (
         <>
           <pre class="value">{key.value}</pre>
-          <h3>Lives until</h3>
+          <h3>Lifetime</h3>
           <Lifetimes until={key.until} />
         </>
       )}
-      <h3>Held by</h3>
+      <h3>Replicas</h3>
       <ul class="held">
         {key.members.map(({ node, holds }) => (
           <li key={node}>
@@ -159,34 +151,34 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
 }
 
 const HELD: Readonly<Record<KeyAnswer['members'][number]['holds'], readonly [look: string, text: string]>> = {
-  chosen: ['', 'has it, and knows that it is agreed'],
-  accepted: ['', 'has it'],
-  nothing: ['soft', 'has nothing'],
-  silent: ['bad', 'does not answer'],
+  chosen: ['', 'committed'],
+  accepted: ['', 'accepted'],
+  nothing: ['soft', 'no value'],
+  silent: ['bad', 'no response'],
 };
 
 function Lifetimes({ until }: { readonly until: KeyAnswer['until'] }): JSX.Element {
-  if (until.length === 0) return <p>somebody erases it</p>;
+  if (until.length === 0) return <p>Until the key is deleted</p>;
   return (
     <ul class="held">
       {until.map(({ kind, what }) => (
         <li key={`${kind} ${what}`}>
           {kind === 'node' && (
-            <>
-              <NodeLink node={what} /> is gone
-            </>
+            <span>
+              Until node <NodeLink node={what} /> goes down
+            </span>
           )}
           {kind === 'process' && (
-            <>
-              the process <code>{what}</code> ends
-            </>
+            <span>
+              Until process <code>{what}</code> exits
+            </span>
           )}
           {kind === 'key' && (
-            <>
-              the key <code>{what}</code> goes
-            </>
+            <span>
+              Until key <code>{what}</code> is deleted
+            </span>
           )}
-          {kind === 'time' && `its time is up, in ${duration(Number(what))}`}
+          {kind === 'time' && `Expires in ${duration(Number(what))}`}
         </li>
       ))}
     </ul>

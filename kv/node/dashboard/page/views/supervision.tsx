@@ -26,20 +26,20 @@ export function SupervisionView(): JSX.Element {
   return (
     <>
       <Card
-        title="Trees"
+        title="Supervision trees"
         note={
           chosen['node'] === undefined ? (
-            'of all nodes'
+            'all nodes'
           ) : (
             <>
-              of {short(chosen['node'])}, <a href={linkTo('supervision')}>show all</a>
+              {short(chosen['node'])}, <a href={linkTo('supervision')}>show all</a>
             </>
           )
         }
         wide={7}
         tools={
           <a class="button" href={linkTo('supervision', isAll ? others : { ...chosen, all: 'yes' })}>
-            {isAll ? 'Hide what quorate runs' : 'Show what quorate runs'}
+            {isAll ? 'Hide system trees' : 'Show system trees'}
           </a>
         }
       >
@@ -78,8 +78,8 @@ function NodeTrees({ node, trees, isAll, isOpen, happened }: NodeTreesProps): JS
       <summary>
         <NodeLink node={node} /> <span class="soft">{shown.map((tree) => tree.name ?? tree.runs).join(', ')}</span>
       </summary>
-      {trees === null && <p class="soft">does not answer</p>}
-      {trees !== null && shown.length === 0 && <p class="soft">no supervisors of the application</p>}
+      {trees === null && <p class="soft">The node does not respond.</p>}
+      {trees !== null && shown.length === 0 && <p class="soft">The application has no supervisors on this node.</p>}
       {shown.map((tree) => (
         <ul class="tree" key={tree.id}>
           <Twig branch={tree} happened={happened} supervisor={null} node={node} />
@@ -102,6 +102,8 @@ function shownOf(children: readonly Branch[]): readonly Branch[] {
   return [...children].sort((a, b) => b.mailbox - a.mailbox).slice(0, ALIKE_MAX);
 }
 
+const childrenText = (total: number): string => (total === 1 ? '1 child' : `${count(total)} children`);
+
 interface TwigProps {
   readonly branch: Branch;
   readonly happened: readonly Happening[];
@@ -122,13 +124,13 @@ function Twig({ branch, happened, supervisor, node }: TwigProps): JSX.Element {
       <span class="twig">
         {id === null ? <b>{label}</b> : <a href={linkTo('processes', { node, process: id })}>{label}</a>}
         {runs !== '' && runs !== label && <span class="soft"> {runs}</span>}
-        {kind === 'supervisor' && <span class="soft"> of {count(children.length + more)}</span>}
+        {kind === 'supervisor' && <span class="soft"> {childrenText(children.length + more)}</span>}
         {mailbox > 0 && <span class="soft"> mailbox {count(mailbox)}</span>}
         {state !== 'running' && <span class={state === 'stopped' ? 'soft' : 'bad'}> {state}</span>}
         {last !== undefined && (
           <span class="bad" title={last.text}>
             {' '}
-            ended {ends.length === 1 ? 'once' : `${ends.length} times`}, {duration(cluster.nowAtMs - last.atMs)} ago
+            exited {ends.length === 1 ? 'once' : `${ends.length} times`}, {duration(cluster.nowAtMs - last.atMs)} ago
           </span>
         )}
       </span>
@@ -152,8 +154,8 @@ function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.El
   const { cluster } = useSeen();
   const crashes = tellAll(nodes, CRASHES_MAX, 'crash');
   return (
-    <Card title="Last crashes" note={crashes.length === 0 ? '' : `${crashes.length}`} wide={5}>
-      {crashes.length === 0 && <Empty>None since the nodes started.</Empty>}
+    <Card title="Recent crashes" note={crashes.length === 0 ? '' : `${crashes.length}`} wide={5}>
+      {crashes.length === 0 && <Empty>No recent crashes.</Empty>}
       <ol class="crashes">
         {crashes.map((one) => (
           <li key={`${one.node} ${one.number}`}>
@@ -162,11 +164,11 @@ function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.El
                 <b class="bad">{one.subject}</b> <span class="mono">{one.text}</span>
                 <span class="soft">
                   {' '}
-                  {one.times > 1 && `${one.times} times, the last `}on <NodeLink node={one.node} />,{' '}
+                  {one.times > 1 && `${one.times} times, most recently `}on <NodeLink node={one.node} />,{' '}
                   {duration(cluster.nowAtMs - one.atMs)} ago
                 </span>
               </summary>
-              <pre class="stack">{one.stack.length === 0 ? 'nothing was thrown' : one.stack.join('\n')}</pre>
+              <pre class="stack">{one.stack.length === 0 ? 'No stack trace is available.' : one.stack.join('\n')}</pre>
             </details>
           </li>
         ))}

@@ -24,7 +24,7 @@ export function WireView(): JSX.Element {
     <>
       {node !== undefined && (
         <p class="c12 narrowed">
-          Only <b>{short(node)}</b> <span class="soft">{node}</span> <a href={linkTo('wire')}>Show all nodes</a>
+          Node <b>{short(node)}</b> <span class="soft">{node}</span> <a href={linkTo('wire')}>Show all nodes</a>
         </p>
       )}
       <Charts moments={moments} nodes={nodes} />
@@ -48,14 +48,14 @@ function Charts({
     nodes.map(({ node }) => line(short(node), (one) => one[of][node] ?? null));
   const shared = { times };
   return (
-    <Card title="The last minutes" note="since this page was opened, 15 at most">
-      {moments.length < 2 && <Empty>The first lines are drawn in a few seconds.</Empty>}
+    <Card title="Metrics" note="since this page was opened, up to 15 minutes">
+      {moments.length < 2 && <Empty>Collecting data. The charts appear in a few seconds.</Empty>}
       {moments.length >= 2 && (
         <div class="charts">
           <Chart
             {...shared}
-            title="Operations"
-            note="a second, of all nodes"
+            title="Throughput"
+            note="operations/s, all nodes"
             least={1}
             show={count}
             lines={[
@@ -67,32 +67,37 @@ function Charts({
           />
           <Chart
             {...shared}
-            title="How long they took"
+            title="Latency"
+            note="all nodes"
             least={1}
             show={millis}
-            lines={[
-              line('half within', ({ halfMs }) => halfMs),
-              line('99 of 100 within', ({ slowestMs }) => slowestMs),
-            ]}
+            lines={[line('p50', ({ halfMs }) => halfMs), line('p99', ({ slowestMs }) => slowestMs)]}
           />
           <Chart
             {...shared}
-            title="Busy"
-            note="the busiest thread"
+            title="Event loop utilization"
+            note="busiest thread"
             least={0.1}
             show={(share) => `${Math.round(share * 100)} %`}
             lines={byNode('busy')}
           />
-          <Chart {...shared} title="Event loop late by" least={10} show={millis} lines={byNode('delayMs')} />
           <Chart
             {...shared}
-            title="Round trip between nodes"
-            note="on average"
+            title="Event loop delay"
+            note="slowest thread"
+            least={10}
+            show={millis}
+            lines={byNode('delayMs')}
+          />
+          <Chart
+            {...shared}
+            title="Round-trip time"
+            note="mean of all connections"
             least={1}
             show={millis}
-            lines={[line('round trip', ({ roundTripMs }) => roundTripMs)]}
+            lines={[line('RTT', ({ roundTripMs }) => roundTripMs)]}
           />
-          <Chart {...shared} title="Heap" least={1e7} show={bytes} lines={byNode('heapBytes')} />
+          <Chart {...shared} title="Heap used" least={1e7} show={bytes} lines={byNode('heapBytes')} />
         </div>
       )}
     </Card>
@@ -103,11 +108,7 @@ function Threads({ rows }: { readonly rows: readonly (ThreadFigures & { readonly
   const late = [...rows].sort((a, b) => b.loopDelayMs - a.loopDelayMs).slice(0, ROWS_MAX);
   const isCut = rows.length > ROWS_MAX;
   return (
-    <Card
-      title="Threads"
-      note={isCut ? `the ${ROWS_MAX} that are most late, of ${rows.length}` : `${rows.length}`}
-      wide={6}
-    >
+    <Card title="Threads" note={isCut ? `the slowest ${ROWS_MAX} of ${rows.length}` : `${rows.length}`} wide={6}>
       <Table
         rows={isCut ? late : rows}
         keyOf={({ node, thread }) => `${node} ${thread}`}
@@ -115,8 +116,8 @@ function Threads({ rows }: { readonly rows: readonly (ThreadFigures & { readonly
           { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
           { title: 'Thread', look: 'right', cell: ({ thread }) => thread },
           { title: 'Processes', look: 'right', cell: ({ processes }) => count(processes) },
-          { title: 'Fullest mailbox', look: 'right wide', cell: ({ mailboxMax }) => count(mailboxMax) },
-          { title: 'Late by', look: 'right', cell: ({ loopDelayMs }) => millis(loopDelayMs) },
+          { title: 'Max mailbox', look: 'right wide', cell: ({ mailboxMax }) => count(mailboxMax) },
+          { title: 'Loop delay', look: 'right', cell: ({ loopDelayMs }) => millis(loopDelayMs) },
           { title: 'Heap', look: 'right', cell: ({ heapUsedBytes }) => bytes(heapUsedBytes) },
         ]}
       />
@@ -159,16 +160,16 @@ function Connections({ rows }: { readonly rows: readonly (PeerFigures & { readon
           rows={shown}
           keyOf={({ ends }) => ends.join(' ')}
           columns={[
-            { title: 'Between', cell: ({ ends }) => <NodeLink node={ends[0]} /> },
-            { title: 'and', cell: ({ ends }) => <NodeLink node={ends[1]} /> },
+            { title: 'Node', cell: ({ ends }) => <NodeLink node={ends[0]} /> },
+            { title: 'Peer', cell: ({ ends }) => <NodeLink node={ends[1]} /> },
             {
-              title: 'Round trip',
+              title: 'Round-trip time',
               look: 'right',
               cell: ({ roundTripMs }) =>
                 roundTripMs === Infinity ? <span class="bad">over 1 s</span> : millis(roundTripMs),
             },
             {
-              title: 'To be sent',
+              title: 'Send queue',
               look: 'right',
               cell: ({ queuedBytes }) => (queuedBytes === 0 ? <span class="soft">–</span> : bytes(queuedBytes)),
             },
