@@ -102,6 +102,8 @@ export interface Happening {
   /** In a `child` event, the pid of the supervisor and the id of the child. Otherwise null. */
   readonly supervisor: string | null;
   readonly child: string | null;
+  /** The length of a stall that has ended. Otherwise null. */
+  readonly durationMs: number | null;
 }
 
 /** The latest report of a node, and whether the node responded to the last poll. */

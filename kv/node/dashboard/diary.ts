@@ -42,7 +42,7 @@ export class Diary {
 
   add({ text, subject, ...line }: Line): void {
     this.#number += 1;
-    const blank = { isBad: false, stack: [], supervisor: null, child: null };
+    const blank = { isBad: false, stack: [], supervisor: null, child: null, durationMs: null };
     const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
     // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
     this.#kept.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
@@ -101,7 +101,7 @@ export class Diary {
   #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
     if (node !== this.#node.name) return;
     const text = ended ? `blocked its event loop for ${Math.round(durationMs)} ms` : 'is blocking its event loop';
-    this.add({ kind: 'slow', subject: `thread ${thread}`, text });
+    this.add({ kind: 'slow', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
   }
 }
 

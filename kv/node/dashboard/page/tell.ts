@@ -19,22 +19,32 @@ export function tellAll(nodes: readonly ObservedNode[], most: number, kind?: Hap
   const all = nodes
     .flatMap(({ node, figures }) => (figures?.happened ?? []).map((one): Told => ({ ...one, node, times: 1 })))
     .sort((a, b) => b.atMs - a.atMs)
-    .filter((one, _i, every) => (kind === undefined ? !isToldByCrash(one, every) : one.kind === kind));
-  const told: Told[] = [];
+    .filter((one, _i, every) => (kind === undefined ? !isRedundant(one, every) : one.kind === kind));
+  const groups: [Told, ...Told[]][] = [];
   for (const one of all) {
-    const place = told.findIndex((other) => isSame(one, other));
-    const known = told[place];
-    if (known === undefined) told.push(one);
-    else if (isOfAll(one)) told[place] = { ...known, times: known.times + (known.node === one.node ? 1 : 0) };
-    else told[place] = { ...known, times: known.times + 1 };
+    const group = groups.find(([newest]) => isSame(one, newest));
+    if (group === undefined) groups.push([one]);
+    else group.push(one);
   }
-  return told.slice(0, most);
+  return groups.slice(0, most).map(summarize);
+}
+
+/** A group is shown as its newest event. A group of stalls keeps that time, but describes the longest stall. */
+function summarize(group: readonly [Told, ...Told[]]): Told {
+  const [newest] = group;
+  const worst = group.reduce((a, b) => ((b.durationMs ?? 0) > (a.durationMs ?? 0) ? b : a));
+  const counted = isOfAll(newest) ? group.filter(({ node }) => node === newest.node) : group;
+  return { ...worst, atMs: newest.atMs, times: counted.length };
 }
 
 const AFTER_MS = 1000;
 
-/** A supervisor's report of an exit is redundant if the same node also has the crash report of that child. */
-function isToldByCrash({ kind, node, atMs, text }: Told, all: readonly Told[]): boolean {
+/** The start of a stall is redundant after its end, and a supervisor's report of an exit beside the crash report. */
+function isRedundant({ kind, node, subject, atMs, text, durationMs }: Told, all: readonly Told[]): boolean {
+  if (kind === 'slow' && durationMs === null)
+    return all.some(
+      (one) => one.node === node && one.subject === subject && one.durationMs !== null && one.atMs >= atMs,
+    );
   return (
     kind === 'child' &&
     all.some(
@@ -49,6 +59,7 @@ const isOfAll = ({ kind }: Told): boolean => kind === 'up' || kind === 'down' ||
 
 function isSame(one: Told, other: Told): boolean {
   if (one.kind !== other.kind || one.subject !== other.subject || one.child !== other.child) return false;
+  if ((one.durationMs === null) !== (other.durationMs === null)) return false;
   if (one.kind === 'slow') return one.node === other.node || Math.abs(one.atMs - other.atMs) < SAME_MS;
   if (one.kind !== 'up' && one.kind !== 'down' && one.text !== other.text) return false;
   return !isOfAll(one) || Math.abs(one.atMs - other.atMs) < SAME_MS;

@@ -89,12 +89,15 @@ test('rates are computed from counters, and a restart of a node does not make th
   );
 });
 
+function line(kind: Happening['kind'], subject: string, atMs: number, text = ''): Happening {
+  const blank = { isBad: true, stack: [], supervisor: null, child: null, durationMs: null };
+  return { ...blank, kind, subject, atMs, text, number: atMs };
+}
+
+const node = (name: string, ...happened: Happening[]): ObservedNode =>
+  ({ node: name, figures: { happened }, silent: null, heardAtMs: 0 }) as unknown as ObservedNode;
+
 test('a node loss that two nodes report is one event, and so are the repeated crashes of a process', () => {
-  const line = (kind: Happening['kind'], subject: string, atMs: number, text = ''): Happening => ({
-    ...{ kind, subject, atMs, text, number: atMs, isBad: true, stack: [], supervisor: null, child: null },
-  });
-  const node = (name: string, ...happened: Happening[]): ObservedNode =>
-    ({ node: name, figures: { happened }, silent: null, heardAtMs: 0 }) as unknown as ObservedNode;
   const crashes = [1, 2, 3].map((i) => line('crash', 'mailer', i * 60_000, 'refused'));
   const told = tellAll(
     [
@@ -116,6 +119,22 @@ test('a node loss that two nodes report is one event, and so are the repeated cr
       ['crash', 'mailer', 3],
     ],
   );
+});
+
+test('a summary of stalls shows the worst one, and a stall in progress is listed separately', () => {
+  const begin = (atMs: number): Happening => line('slow', 'thread 0', atMs);
+  const stall = (atMs: number, durationMs: number): Happening[] => [
+    begin(atMs),
+    { ...begin(atMs + durationMs), durationMs },
+  ];
+  const n1 = node('n1', ...stall(0, 600), ...stall(60_000, 4000), ...stall(120_000, 700), begin(180_000));
+  const summary = (...nodes: ObservedNode[]): unknown[] =>
+    tellAll(nodes, 10).map((one) => [one.node, one.atMs, one.durationMs, one.times]);
+  assert.deepEqual(summary(n1), [
+    ['n1', 180_000, null, 1],
+    ['n1', 120_700, 4000, 3],
+  ]);
+  assert.deepEqual(summary(n1, node('n2', ...stall(110_000, 9000)))[1], ['n2', 120_700, 9000, 4]);
 });
 
 test('the size of a large state is estimated closely, without calling getters', () => {

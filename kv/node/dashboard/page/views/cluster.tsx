@@ -119,7 +119,8 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
     case 'slow':
       return (
         <span class="soft">
-          {one.subject} of <NodeLink node={one.node} /> {one.text} {often}
+          {one.subject} of <NodeLink node={one.node} /> {one.text}
+          {one.times > 1 && ` (the worst of ${one.times} stalls)`}
         </span>
       );
     default:
