@@ -108,7 +108,7 @@ test('the dashboard works in a browser on a three-node cluster', { skip }, async
   await t.test('a schedule can be run from the dashboard, and a crash appears in the supervision tree', async () => {
     await page.evaluate("location.hash = 'schedules?find=report'");
     await page.getByText('has not run yet').waitFor();
-    const report = page.locator('.schedules li', { hasText: 'report' });
+    const report = page.locator('.schedules tr', { hasText: 'report' });
     await report.getByRole('button', { name: 'Run now' }).click();
     await report.locator('.past .done').first().waitFor();
     await nodes[1]?.ask('crash');
@@ -134,13 +134,21 @@ test('the dashboard works in a browser on a three-node cluster', { skip }, async
 });
 
 test(
-  'a schedule lists its runs, and without a quorum the view shows an error instead of an empty list',
+  'the schedules view has headings, a legend and past runs, and shows an error without a quorum',
   { skip },
   async (t) => {
     const { nodes, url } = await openShop(t);
     const page = await (await startBrowser(t, { viewport: { width: 1280, height: 840 } })).newPage();
     await page.goto(`${url}#schedules`);
-    await page.locator('.schedules .what a').first().click();
+    await page.getByRole('list', { name: 'Legend' }).getByText('failed, died or missed').waitFor();
+    assert.deepEqual(await page.locator('.schedules th').allInnerTexts(), [
+      'Schedule',
+      'Next run',
+      'Recent runs',
+      'Last run',
+      '',
+    ]);
+    await page.locator('.schedules .name a').first().click();
     await page.getByRole('columnheader', { name: 'Outcome' }).waitFor();
     for (const node of nodes.slice(1)) await node.kill();
     await page.getByText('No quorum, so this data cannot be read').waitFor();

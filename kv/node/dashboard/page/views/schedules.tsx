@@ -28,19 +28,36 @@ export function SchedulesView(): JSX.Element {
             )}
           </Empty>
         )}
-        <ul class="schedules">
-          {schedules.shown.map((one) => (
-            <Line key={one.name} schedule={one} nowAtMs={nowAtMs} />
-          ))}
-        </ul>
+        {schedules.total > 0 && (
+          <div class="schedules">
+            <Table
+              rows={schedules.shown}
+              keyOf={({ name }) => name}
+              chosen={opened?.name}
+              columns={[
+                { title: 'Schedule', look: 'name', cell: (one) => <Name schedule={one} /> },
+                { title: 'Next run', look: 'long', cell: (one) => <Next schedule={one} nowAtMs={nowAtMs} /> },
+                { title: 'Recent runs', look: 'wide', cell: ({ past }) => <Past past={past} /> },
+                { title: 'Last run', look: 'long last', cell: (one) => <LastRun schedule={one} nowAtMs={nowAtMs} /> },
+                { title: '', look: 'right', cell: ({ name }) => <Do action={{ kind: 'run', name }} label="Run now" /> },
+              ]}
+            />
+            <Legend />
+          </div>
+        )}
         <Cut total={schedules.total} shown={schedules.shown.length} />
       </Card>
     </>
   );
 }
 
+interface ScheduleProps {
+  readonly schedule: ObservedSchedule;
+  readonly nowAtMs: number;
+}
+
 /** The recent runs of the selected schedule, newest first. */
-function Runs({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; readonly nowAtMs: number }): JSX.Element {
+function Runs({ schedule, nowAtMs }: ScheduleProps): JSX.Element {
   const { name, past } = schedule;
   const close = (
     <a class="button" href={linkTo('schedules', { ...useSeen().chosen, schedule: '' })}>
@@ -62,62 +79,65 @@ function Runs({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; read
   );
 }
 
-function Line({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; readonly nowAtMs: number }): JSX.Element {
-  const { name, timeZone, past, running, due } = schedule;
+function Name({ schedule: { name, when: given, timeZone } }: { readonly schedule: ObservedSchedule }): JSX.Element {
   const { chosen } = useSeen();
-  const words = when(schedule.when);
-  const last = past.at(-1);
-  const failed = past.findLast(({ outcome }) => outcome !== 'done');
-  const isFailing = last !== undefined && last === failed && last.outcome !== 'skipped';
   return (
-    <li>
-      <div class="what">
-        <a href={linkTo('schedules', { ...chosen, schedule: name })}>
-          <b>{name}</b>
-        </a>
-        <span class="soft" title={String(schedule.when)}>
-          {words}
-          {typeof schedule.when === 'string' && ` ${timeZone}`}
-        </span>
+    <>
+      <a href={linkTo('schedules', { ...chosen, schedule: name })}>{name}</a>
+      <div class="soft" title={String(given)}>
+        {when(given)}
+        {typeof given === 'string' && ` ${timeZone}`}
       </div>
-      <Next schedule={schedule} nowAtMs={nowAtMs} />
-      <Past past={past} />
-      <div class="last">
-        {running.map(({ tick, node, startedAtMs }) => (
-          <span key={tick}>
-            running on <NodeLink node={node} /> for {duration(nowAtMs - startedAtMs)}
-          </span>
-        ))}
-        {running.length === 0 && last !== undefined && <Outcome tick={last} nowAtMs={nowAtMs} />}
-        {running.length === 0 && last === undefined && <span class="soft">has not run yet</span>}
-        {due.length > 0 && running.length > 0 && <span class="soft"> {due.length} queued</span>}
-        {isFailing && last.error !== null && (
-          <span class="bad mono error" title={last.error}>
-            {last.error}
-          </span>
-        )}
-      </div>
-      <div class="act">
-        <Do action={{ kind: 'run', name }} label="Run now" />
-      </div>
-    </li>
+    </>
   );
 }
 
-function Next({ schedule, nowAtMs }: { readonly schedule: ObservedSchedule; readonly nowAtMs: number }): JSX.Element {
-  const { isPaused, nextAtMs } = schedule;
-  if (isPaused)
-    return (
-      <div class="next">
-        <Pill health="soon">paused</Pill>
-      </div>
-    );
-  if (nextAtMs === null) return <div class="next soft">no further runs</div>;
+function LastRun({ schedule: { past, running, due }, nowAtMs }: ScheduleProps): JSX.Element {
+  const last = past.at(-1);
   return (
-    <div class="next">
-      <span>{nextAtMs - nowAtMs < 1000 ? 'now' : `in ${duration(nextAtMs - nowAtMs)}`}</span>
-      <span class="soft">{moment(nextAtMs, nowAtMs)} local time</span>
-    </div>
+    <>
+      {running.map(({ tick, node, startedAtMs }) => (
+        <div key={tick}>
+          running on <NodeLink node={node} /> for {duration(nowAtMs - startedAtMs)}
+        </div>
+      ))}
+      {running.length === 0 && last !== undefined && <Outcome tick={last} nowAtMs={nowAtMs} />}
+      {running.length === 0 && last === undefined && <span class="soft">has not run yet</span>}
+      {due.length > 0 && running.length > 0 && <div class="soft">{due.length} queued</div>}
+      {last?.error != null && (
+        <span class="bad mono error" title={last.error}>
+          {last.error}
+        </span>
+      )}
+    </>
+  );
+}
+
+function Next({ schedule: { isPaused, nextAtMs }, nowAtMs }: ScheduleProps): JSX.Element {
+  if (isPaused) return <Pill health="soon">paused</Pill>;
+  if (nextAtMs === null) return <span class="soft">no further runs</span>;
+  return (
+    <>
+      {nextAtMs - nowAtMs < 1000 ? 'now' : `in ${duration(nextAtMs - nowAtMs)}`}
+      <div class="soft">{moment(nextAtMs, nowAtMs)} local time</div>
+    </>
+  );
+}
+
+function Legend(): JSX.Element {
+  return (
+    <ul class="legend soft wide" aria-label="Legend">
+      <li>
+        <i class="done" /> done
+      </li>
+      <li>
+        <i class="failed" /> failed, died or missed
+      </li>
+      <li>
+        <i class="skipped" /> skipped or replaced
+      </li>
+      <li>The newest run is on the right. A taller bar took longer.</li>
+    </ul>
   );
 }
 
