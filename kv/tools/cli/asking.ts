@@ -178,14 +178,14 @@ async function findAnswering(
   for (const name of names) if (await node.connect(name)) return name;
   if (strangers.length === 0) throw unreachable(names, trouble ?? hint());
   const remedy = "Pass the cluster's cookie with QUORATE_COOKIE, --cookie-file or --data-dir.";
-  throw new CommandError('wrongCookie', `Found another cookie at ${strangers.join(', ')}. ${remedy}`);
+  throw new CommandError('wrongCookie', `The cookie was rejected by ${strangers.join(', ')}. ${remedy}`);
 }
 
 function unreachable(
   names: readonly string[],
   remedy = 'Start a node, or select one with --name or --data-dir. A node without EPMD also needs --port.',
 ): CommandError {
-  const tried = names.length === 0 ? 'the data directory names none' : `tried ${names.join(', ')}`;
+  const tried = names.length === 0 ? 'none found in the data directory' : `tried ${names.join(', ')}`;
   return new CommandError('unreachable', `No running node answers (${tried}). ${remedy}`);
 }
 
@@ -233,7 +233,9 @@ async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Pr
     return await ask();
   } catch (error) {
     if (!(error instanceof CallError || error instanceof QuorateError)) throw error;
-    const what = hasGone(error) ? 'has stopped or is partitioned' : 'runs, but its cluster service does not answer';
+    const what = hasGone(error)
+      ? 'has stopped or is partitioned'
+      : 'is running, but its cluster service does not answer';
     throw new CommandError('unreachable', `${name} ${what}: ${error.message}${outcome}`, error);
   }
 }

@@ -72,7 +72,7 @@ async function restore(command: BackupCommand): Promise<number> {
     const { restored, expired, conflicting } = counts;
     const lines = [`Restored ${restored} of ${counted(keyCount, 'key', 'keys')} from the backup of ${createdAt}.`];
     if (expired > 0) lines.push(`Skipped because their lifetime has ended: ${expired}.`);
-    if (conflicting > 0) lines.push(`Skipped because the cluster already has another value: ${conflicting}.`);
+    if (conflicting > 0) lines.push(`Skipped because the cluster already has a different value: ${conflicting}.`);
     return { json: { file, createdAt, buckets, ...counts }, lines };
   };
   return runJob(command, work, keyCount).finally(() => backup.close());

@@ -23,11 +23,11 @@ export function readServe(value: string): Serve | null {
 export function whole(least: number, most: number): (value: string) => string | undefined {
   return (value) => {
     const fits = /^\d{1,9}$/.test(value) && Number(value) >= least && Number(value) <= most;
-    return fits ? undefined : `must be a whole number from ${least} to ${most}`;
+    return fits ? undefined : `must be an integer from ${least} to ${most}`;
   };
 }
 
-export const filled = (value: string): string | undefined => (value === '' ? 'needs a path' : undefined);
+export const filled = (value: string): string | undefined => (value === '' ? 'must be a path' : undefined);
 
 export const nodeName = (value: string): string | undefined =>
   NODE_NAME.test(value) ? undefined : 'must be a node name like n1@127.0.0.1';

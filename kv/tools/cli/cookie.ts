@@ -28,7 +28,7 @@ function readGivenFile(file: string): string {
     const handle = openSync(file, 'r');
     try {
       if (process.platform !== 'win32' && (fstatSync(handle).mode & 0o022) !== 0)
-        throw new CommandError('state', `others than its owner can write ${file}: chmod go-w it`);
+        throw new CommandError('state', `The cookie file ${file} is writable by other users. Run chmod go-w on it.`);
       text = readFileSync(handle, 'utf8').trim();
     } finally {
       closeSync(handle);
@@ -37,7 +37,7 @@ function readGivenFile(file: string): string {
     if (error instanceof CommandError) throw error;
     throw new CommandError(
       'state',
-      `cannot read the cookie in ${showPath(file)} (${showFileError(error, file)}): give another file by --cookie-file`,
+      `Cannot read the cookie file ${showPath(file)} (${showFileError(error, file)}). Check --cookie-file.`,
       error,
     );
   }
@@ -45,6 +45,6 @@ function readGivenFile(file: string): string {
   if (/[^\0]/.test(text)) return text;
   throw new CommandError(
     'state',
-    `${file} holds no cookie: write that of the cluster there, or give another file by --cookie-file`,
+    `The cookie file ${file} is empty. Write the cluster's cookie to it, or pass another --cookie-file.`,
   );
 }

@@ -88,7 +88,8 @@ export function runTyped(server: REPLServer, runInside: (fn: () => void) => void
         if (!isShown) show(thrown, result);
         isShown = true;
       };
-      const leave = (): void => end(new Error('interrupted; what was begun goes on'), undefined);
+      const leave = (): void =>
+        end(new Error('Interrupted. Operations that have started continue in the background.'), undefined);
       server.on('SIGINT', leave);
       value.then(
         (result: unknown) => end(null, result),

@@ -6,19 +6,22 @@ import { QuorateError } from '../../../runtime/index.ts';
 import { tell } from './print.ts';
 
 export const EXIT_CODES = {
-  ok: { code: 0, meaning: 'all went well' },
-  failed: { code: 1, meaning: 'a step of the tour did not hold, given code threw, or output was lost' },
-  usage: { code: 2, meaning: 'wrong arguments' },
-  portInUse: { code: 3, meaning: 'a port is in use by another program' },
+  ok: { code: 0, meaning: 'success' },
+  failed: { code: 1, meaning: 'a check of the tour failed, evaluated code threw, or writing the output failed' },
+  usage: { code: 2, meaning: 'invalid arguments' },
+  portInUse: { code: 3, meaning: 'a port is in use' },
   nameTaken: { code: 4, meaning: 'the node is already running' },
-  wrongCookie: { code: 5, meaning: 'the other nodes have another cookie' },
+  wrongCookie: { code: 5, meaning: 'the other nodes have a different cookie' },
   state: { code: 6, meaning: 'the data directory, the cookie file or the backup file cannot be used' },
   unreachable: { code: 7, meaning: 'no running node answers, or no quorum' },
-  refused: { code: 8, meaning: 'the cluster refused what was asked for, or it was not done in time' },
-  bug: { code: 70, meaning: 'a bug: please report the stack' },
-  systemLimit: { code: 71, meaning: 'the system gives no more files or threads, or EPMD no more names' },
-  notFree: { code: 75, meaning: 'the lock was not free, or not in time' },
-  interrupted: { code: 130, meaning: 'the tour, given code, a backup or a restore was interrupted; by SIGTERM: 143' },
+  refused: { code: 8, meaning: 'the cluster refused the request, or the request timed out' },
+  bug: { code: 70, meaning: 'internal error; please report the stack trace' },
+  systemLimit: { code: 71, meaning: 'a system limit was reached: file descriptors, threads or EPMD names' },
+  notFree: { code: 75, meaning: 'the lock was not available, or the wait for it timed out' },
+  interrupted: {
+    code: 130,
+    meaning: 'the tour, evaluated code, a backup or a restore was interrupted (143 for SIGTERM)',
+  },
 } as const;
 
 export type ExitName = keyof typeof EXIT_CODES;

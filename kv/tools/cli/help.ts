@@ -2,13 +2,13 @@
 import { Listing } from './inspect.ts';
 
 const FIRST: readonly (readonly [code: string, what: string])[] = [
-  ['put("apple", 1)', 'a key that the cluster agrees on; the first value stays'],
-  ['get("apple"), keys()', 'what is there'],
-  ['kv.set("n", 1)', 'a value that changes; also get, update, compareAndSet, delete, list, watch'],
-  ['quorate.status', 'the members, the quorum, and what is waited for'],
-  ['ps(), tree(), info(pid)', 'the processes of this node'],
-  ['spawn(async (self) => ...)', 'starts a process; self() is the one of this shell'],
-  ['.help, .exit', "the shell's own commands; Ctrl-C stops what runs"],
+  ['put("apple", 1)', 'writes a write-once key and returns the value that won'],
+  ['get("apple"), keys()', 'reads a key; lists all keys'],
+  ['kv.set("n", 1)', 'writes a mutable key; kv also has get, update, compareAndSet, delete, list, watch'],
+  ['quorate.status', 'shows the members, the quorum and current problems'],
+  ['ps(), tree(), info(pid)', 'inspects the processes of this node'],
+  ['spawn(async (self) => ...)', 'starts a process; self() returns the process of this shell'],
+  ['.help, .exit', 'REPL commands; Ctrl-C interrupts running code'],
 ];
 
 /** `bindings` are the global names of the REPL. */
@@ -19,7 +19,7 @@ export function createHelp(bindings: Readonly<Record<string, unknown>>): Listing
 }
 
 function wrap(names: readonly string[]): string[] {
-  const lines = ['Also bound:'];
+  const lines = ['Globals:'];
   for (const name of names) {
     const last = lines.at(-1) as string;
     if (last.length + name.length > 100) lines.push(`  ${name}`);

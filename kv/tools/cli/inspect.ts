@@ -51,7 +51,9 @@ export function createInspection(node: LocalNode): Inspection {
   const find = (given: Pid | string): Pid => {
     const pid = typeof given === 'string' ? node.whereis(given) : given;
     if (isPid(pid)) return pid;
-    throw new BadArgumentError(`info, tree: no process is registered as ${String(given)} here; give a pid or a name`);
+    throw new BadArgumentError(
+      `No process is registered as ${String(given)} on this node. Pass a pid or a name from ps().`,
+    );
   };
   return {
     ps: async () => new Listing(listProcesses(await node.processes())),

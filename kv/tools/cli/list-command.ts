@@ -51,7 +51,10 @@ async function release(command: ListCommand, leaseMs: number, seen?: Row): Promi
   const row = await withRows(command, leaseMs, async (rows) => {
     const found = rowToRelease(command, rows);
     if (seen?.holders.some(({ token }) => found.holders.some((holder) => holder.token === token)) === false)
-      throw new CommandError('refused', `${found.name} was released meanwhile, and ${holdersIn(found)} holds it now`);
+      throw new CommandError(
+        'refused',
+        `${found.name} was released in the meantime, and ${holdersIn(found)} holds it now.`,
+      );
     if (longestLeaseIn(found) <= leaseMs) await releaseRow(command, found);
     return found;
   });
@@ -64,7 +67,7 @@ const holdersIn = ({ holders }: Row): string => holders.map(({ node }) => node).
 function rowToRelease({ release: name, isForced }: ListCommand, rows: readonly Row[]): Row {
   const held = rows.filter(({ holders }) => holders.length > 0);
   const row = held.find((one) => one.name === name) ?? held.find((one) => one.name === nameOf(name));
-  if (row === undefined) throw new CommandError('refused', `${name} is not held`);
+  if (row === undefined) throw new CommandError('refused', `${name} is not held.`);
   if (isForced) return row;
   throw new CommandError('refused', `${holdersIn(row)} holds ${name}. Add --force to interrupt its work.`);
 }
@@ -74,15 +77,15 @@ async function releaseRow({ command, release: name, json }: ListCommand, row: Ro
   let untilMs = Infinity;
   await takeAway(KINDS[command], row.key, keptMs, () => {
     untilMs = realEnv.now() + keptMs;
-    tell(`keeping ${name} for ${keptMs / 1000} s, so that ${holders} has time to stop`);
+    tell(`Holding ${name} for ${keptMs / 1000} s, so that ${holders} has time to stop.`);
   }).catch((error: unknown) => {
     if (!hasCode(error, 'lock_lost')) throw error;
-    tell(`${name} could not be kept: its next holder may begin before ${holders} has stopped`);
+    tell(`Lost ${name} early. Its next holder may start before ${holders} has stopped.`);
     // Stopping the guest now would release the lock early.
     return sleep(realEnv, Math.max(0, Math.min(keptMs, untilMs - realEnv.now())));
   });
   if (json) printJson(plainRow(row));
-  else printLines([`${name} was taken away from ${holders}`]);
+  else printLines([`Revoked ${name} from ${holders}.`]);
 }
 
 function describeRow({ name, holders, waiters }: Row): string[] {

@@ -109,10 +109,10 @@ async function refuseOtherCookies(node: LocalNode, others: readonly string[]): P
   if (strangers.length === 0 || node.nodes().some((name) => names.includes(name))) return;
   // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
   if ((await node.run(() => store.Cluster.status())).cluster !== null) return;
-  const same = 'start all nodes with the same --cookie-file, or with the same --data-dir';
+  const same = 'Start all nodes with the same --cookie-file or the same --data-dir.';
   throw new CommandError(
     'wrongCookie',
-    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} another cookie than ${node.name}: ${same}`,
+    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} a different cookie than ${node.name}. ${same}`,
   );
 }
 
@@ -156,7 +156,7 @@ async function startFirstFree(
       if (!isTaken || name === names.at(-1)) throw error;
     }
   }
-  throw new CommandError('nameTaken', `all numbers up to ${NUMBER_MAX} are taken: stop a node`);
+  throw new CommandError('nameTaken', `All node numbers up to ${NUMBER_MAX} are in use. Stop a node first.`);
 }
 
 async function namesFor(command: NodeCommand): Promise<string[]> {

@@ -72,12 +72,12 @@ class LockedWork {
       ...(isShared ? { mode: 'shared' as const } : {}),
       ...(waitMs === undefined || waitMs === 0 ? {} : { timeoutMs: waitMs }),
     };
-    const waiting = this.#env.setTimer(REPORT_WAIT_AFTER_MS, () => tellTerminal(`waiting for the lock ${key}`));
+    const waiting = this.#env.setTimer(REPORT_WAIT_AFTER_MS, () => tellTerminal(`Waiting for lock ${key}.`));
     try {
       return await withLock(key, options, (hold: Hold | null) => {
         waiting.cancel();
         if (hold === null) {
-          tellTerminal(`the lock ${key} is not free`);
+          tellTerminal(`Lock ${key} is not available.`);
           return busyCode;
         }
         this.#ended = this.#runUnder(hold);
@@ -105,7 +105,7 @@ class LockedWork {
     await program.end(LEFT_BEHIND_MS);
     program.close();
     // The message must wait until the child is gone: a write to a full pipe would block the thread that kills it.
-    if (stopWatching()) tell(`stopped the command, because the lock ${this.#command.key} could not be kept`);
+    if (stopWatching()) tell(`Stopped the command, because lock ${this.#command.key} was lost or about to expire.`);
     return code;
   }
 }

@@ -72,7 +72,7 @@ process.stderr.on('error', () => undefined);
 process.stdout.on('error', (error: Error) => {
   if (isUnwritten || hasCode(error, 'EPIPE')) return;
   isUnwritten = true;
-  tell(`output is lost: ${error.message}`);
+  tell(`Cannot write to stdout: ${error.message}`);
   process.once('exit', (code) => (process.exitCode = code || EXIT_CODES.failed.code));
 });
 // `process.exit` would discard output that is still buffered for a pipe.

@@ -124,7 +124,7 @@ async function runGiven(
     runInside: (fn) => session.runInside(fn),
     onStrayError: (error) => {
       strays += 1;
-      stderr.write(`error in code that had returned: ${plainLines(stringOf(error))}\n`);
+      stderr.write(`Uncaught asynchronous error: ${plainLines(stringOf(error))}\n`);
       // The running line may be waiting for the work that failed. The run is aborted, so that later lines cannot
       // overtake it.
       breakOff?.();
@@ -136,7 +136,7 @@ async function runGiven(
     onWork(true);
     const evaluation = await new Promise<Evaluation>((resolve, reject) => {
       breakOff = () =>
-        reject(new CommandError('failed', `${describeValue(code.trim())} is given up, and no further line is run`));
+        reject(new CommandError('failed', `Aborted ${describeValue(code.trim())}. The remaining lines were not run.`));
       void evaluator.evaluate(code).then(resolve);
     });
     onWork(false);

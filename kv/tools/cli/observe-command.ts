@@ -22,7 +22,7 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
   try {
     const page = await serveObserver(guest.node, guest.by, { ...serve, actions: mayAct });
     process.stdout.write(json ? `${JSON.stringify({ url: page.url })}\n` : `${page.url}\n`);
-    process.stderr.write('quorate: open this address in a browser; Ctrl-C ends it\n');
+    process.stderr.write('quorate: Open this URL in a browser. Press Ctrl-C to stop the dashboard.\n');
     await isInterrupted;
     await page.stop();
     return EXIT_CODES.ok.code;
@@ -40,12 +40,12 @@ async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]>
   const figures = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'figures' });
   if (figures.ok) return figures.value.buckets.map(({ bucket }) => ({ bucket }));
   const why = {
-    stranger: 'it is starting, or runs an older version of quorate',
-    late: 'one of its threads is busy',
-    gone: 'it is gone',
+    stranger: 'it is still starting, or is not a quorate node',
+    late: 'the request timed out',
+    gone: 'the connection was lost',
   };
   throw new CommandError(
     'unreachable',
-    `${name} does not say how it is: ${why[figures.silent]}; try again, or another node`,
+    `Cannot get dashboard data from ${name}: ${why[figures.silent]}. Retry, or select another node with --name.`,
   );
 }

@@ -64,34 +64,34 @@ export interface OptionRow {
 const NODE_NUMBER_MAX = 999;
 
 export const OPTIONS: readonly OptionRow[] = [
-  { name: 'repl', help: 'end in a REPL (the default on a terminal)', commands: ['tour', 'node'] },
-  { name: 'no-repl', help: 'no REPL: a node serves until it is stopped', commands: ['tour', 'node'] },
-  { name: 'eval', value: 'CODE', help: 'run CODE, print its result, stop the node', commands: ['node'] },
+  { name: 'repl', help: 'open a REPL (the default on a terminal)', commands: ['tour', 'node'] },
+  { name: 'no-repl', help: 'do not open a REPL; a node then runs until it is stopped', commands: ['tour', 'node'] },
+  { name: 'eval', value: 'CODE', help: 'run CODE, print its result and stop the node', commands: ['node'] },
   {
     name: 'name',
     value: 'NAME',
-    help: 'node name or HOST:PORT (default: n<number>@127.0.0.1; to ask: any local one)',
+    help: 'name or HOST:PORT of the node to start or contact (default: a local node)',
     commands: ['node', ...ASK],
     check: nodeOrAddress,
   },
   {
     name: 'cookie',
     value: 'TEXT',
-    help: 'shared secret of the cluster (default: made at the first start)',
+    help: 'shared secret of the cluster (default: generated at the first start)',
     commands: ['node', ...ASK],
-    check: (value) => (value === '' ? 'needs a text' : undefined),
+    check: (value) => (value === '' ? 'must be a non-empty string' : undefined),
   },
   {
     name: 'cookie-file',
     value: 'FILE',
-    help: 'file that holds the cookie; or set QUORATE_COOKIE, or QUORATE_COOKIE_FILE',
+    help: 'file with the cookie; or set QUORATE_COOKIE or QUORATE_COOKIE_FILE',
     commands: ['node', ...ASK],
     check: filled,
   },
   {
     name: 'cluster-size',
     value: 'N',
-    help: 'the number of voters (default: 3)',
+    help: 'number of voters (default: 3)',
     commands: ['node'],
     check: whole(1, VOTERS_MAX),
   },
@@ -105,22 +105,22 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'listen',
     value: 'HOST',
-    help: 'address to listen on (default: the one in its name); 0.0.0.0: all of this machine',
+    help: 'address to listen on, such as 0.0.0.0 (default: the host in the node name)',
     commands: ['node'],
     check: (value) => (/^[\w.:-]+$/.test(value) ? undefined : 'must be an address or a host, without a port'),
   },
   {
     name: 'port',
     value: 'PORT',
-    help: 'port to listen on (default: a free one); to ask: where the node listens',
+    help: 'port of the node to start (default: a free port) or to contact',
     commands: ['node', ...ASK],
     check: whole(1, 65_535),
   },
-  { name: 'no-epmd', help: 'all nodes listen on --port, and no other has to be open', commands: ['node'] },
+  { name: 'no-epmd', help: 'do not use EPMD; all nodes listen on the same --port', commands: ['node'] },
   {
     name: 'data-dir',
     value: 'DIR',
-    help: 'where nodes keep their keys and cluster membership',
+    help: 'directory in which nodes store their keys and cluster membership',
     commands: ['node', 'reset', ...ASK],
     check: filled,
   },
@@ -134,7 +134,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'wait',
     value: 'MS',
-    help: 'timeout of a quorum (5000), a change (60000), a lock (none)',
+    help: 'timeout for a quorum (default: 5000), a membership change (60000) or a lock (none)',
     commands: ['node', 'resize', 'replace', 'lock'],
     check: whole(0, 3_600_000),
   },
@@ -151,24 +151,24 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'lease',
     value: 'MS',
-    help: `if this machine fails, the lock is free after this time (default: ${LEASE_MS_DEFAULT})`,
+    help: `lease duration; the lock expires this long after a failure (default: ${LEASE_MS_DEFAULT})`,
     commands: ['lock'],
     check: whole(LEASE_MS_MIN, 3_600_000),
   },
   {
     name: 'conflict-exit-code',
     value: 'N',
-    help: `exit code when the lock is not free (default: ${EXIT_CODES.notFree.code})`,
+    help: `exit code if the lock is not available (default: ${EXIT_CODES.notFree.code})`,
     commands: ['lock'],
     check: whole(0, 255),
   },
   {
     name: 'release',
     value: 'NAME',
-    help: 'take it away from its holder; needs --force, because it interrupts work',
+    help: 'revoke NAME from its holder; needs --force, because it interrupts work',
     commands: LIST,
   },
-  { name: 'force', help: 'confirm --release, which takes as long as the lease of the holder', commands: LIST },
+  { name: 'force', help: 'confirm --release, which takes as long as one lease of the holder', commands: LIST },
   {
     name: 'serve',
     value: '[HOST:]PORT',
@@ -178,13 +178,13 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   {
     name: 'actions',
-    help: 'lets the dashboard stop processes, release locks, move singletons and run schedules',
+    help: 'let the dashboard stop processes, release locks, move singletons and run schedules',
     commands: ['observe'],
   },
   {
     name: 'cluster',
     value: 'ID',
-    help: 'id of the cluster, as status shows it',
+    help: 'id of the cluster, from quorate status',
     commands: ['force-reset'],
   },
   {
@@ -194,8 +194,8 @@ export const OPTIONS: readonly OptionRow[] = [
     commands: ['force-reset'],
     check: nodeNames,
   },
-  { name: 'json', help: 'a JSON line for each event and result', commands: ['tour', 'node', ...ANSWERED] },
-  { name: 'help', help: 'print this', commands: COMMANDS },
+  { name: 'json', help: 'print events and results as JSON lines', commands: ['tour', 'node', ...ANSWERED] },
+  { name: 'help', help: 'print this help', commands: COMMANDS },
   { name: 'version', help: 'print the version', commands: COMMANDS },
 ];
 
@@ -225,29 +225,31 @@ function checkValues(command: CommandName, values: Values): void {
   for (const { name, commands, check } of OPTIONS) {
     const value = values[name];
     if (value === undefined) continue;
-    if (!commands.includes(command)) refuse(`--${name} does not go with ${command}`);
+    if (!commands.includes(command)) refuse(`--${name} is not an option of ${command}`);
     const problem = typeof value === 'string' ? check?.(value) : undefined;
     if (problem !== undefined) refuse(`--${name} ${problem}, not ${JSON.stringify(value)}`);
   }
-  if (values['repl'] === true && values['no-repl'] === true) refuse('--repl and --no-repl exclude each other');
+  if (values['repl'] === true && values['no-repl'] === true) refuse('--repl and --no-repl cannot be used together');
   if (values['cookie'] !== undefined && values['cookie-file'] !== undefined)
-    refuse('--cookie and --cookie-file exclude each other');
-  if (values['repl'] === true && values['eval'] !== undefined) refuse('--repl and --eval exclude each other');
-  if (values['shared'] === true && values['permits'] !== undefined) refuse('--shared and --permits exclude each other');
-  if (values['no-epmd'] === true && values['port'] === undefined) refuse('--no-epmd needs --port, the same for all');
-  if (values['force'] === true && values['release'] === undefined) refuse('--force goes with --release');
+    refuse('--cookie and --cookie-file cannot be used together');
+  if (values['repl'] === true && values['eval'] !== undefined) refuse('--repl and --eval cannot be used together');
+  if (values['shared'] === true && values['permits'] !== undefined)
+    refuse('--shared and --permits cannot be used together');
+  if (values['no-epmd'] === true && values['port'] === undefined)
+    refuse('--no-epmd requires --port, with the same value on all nodes');
+  if (values['force'] === true && values['release'] === undefined) refuse('--force requires --release');
 }
 
 const text = (values: Values, name: string): string | undefined => values[name] as string | undefined;
 
 function parseNumber(given: readonly string[]): number | 'next' {
   if (given.length > 1) refuse(`node takes one number, not ${given.join(' ')}`);
-  const number = given[0] ?? refuse('node needs a number, or _ for the next free one');
+  const number = given[0] ?? refuse('node needs a number, or _ for the next free number');
   if (number === '_') return 'next';
   const problem = whole(1, NODE_NUMBER_MAX)(number);
   return problem === undefined
     ? Number(number)
-    : refuse(`the number of a node ${problem}, or _, not ${JSON.stringify(number)}`);
+    : refuse(`the node number ${problem}, or _, not ${JSON.stringify(number)}`);
 }
 
 const parsePeers = ({ peers }: Values): AskedNode['peers'] => (typeof peers === 'string' ? peersOf(peers) : undefined);
@@ -261,7 +263,7 @@ export function parseCommand(args: readonly string[]): Command {
   if (values['help'] === true || positionals[0] === 'help') return { command: 'help' };
   if (values['version'] === true) return { command: 'version' };
   const [command = 'tour', ...rest] = positionals;
-  if (!isCommand(command)) return refuse(`unknown command ${command}: there are ${COMMANDS.join(', ')}`);
+  if (!isCommand(command)) return refuse(`unknown command ${command}; the commands are ${COMMANDS.join(', ')}`);
   checkValues(command, values);
   switch (command) {
     case 'tour':
@@ -304,7 +306,7 @@ function isCommand(word: string): word is CommandName {
 }
 
 function refuseMore(command: CommandName, rest: readonly string[]): void {
-  if (rest.length > 0) refuse(`${command} takes no ${rest.join(' ')}`);
+  if (rest.length > 0) refuse(`unexpected argument for ${command}: ${rest.join(' ')}`);
 }
 
 const askedNode = (values: Values): AskedNode => ({
@@ -349,8 +351,10 @@ const ACTS = ['run', 'pause', 'resume'] as const;
 
 function parseAct([act, name = '', ...more]: readonly string[]): SchedulesCommand['act'] {
   if (act === undefined) return undefined;
-  const kind = ACTS.find((one) => one === act) ?? refuse(`schedules knows ${ACTS.join(', ')}, not ${act}`);
-  if (name === '' || more.length > 0) refuse(`schedules ${kind} takes the name of one`);
+  const kind =
+    ACTS.find((one) => one === act) ??
+    refuse(`unknown action ${act} for schedules; the actions are ${ACTS.join(', ')}`);
+  if (name === '' || more.length > 0) refuse(`schedules ${kind} takes one schedule name`);
   return { kind, name };
 }
 
@@ -373,21 +377,22 @@ function parseAsk(command: AskCommand['command'], rest: readonly string[], value
     }
     case 'replace': {
       if (more.length > 0 || [first, second].some((name) => nodeName(name) !== undefined))
-        return refuse('replace takes two node names, the one that leaves and the one that joins');
+        return refuse('replace takes two node names: the current voter and its replacement');
       return { command, ...asked, leaving: first, joining: second, waitMs };
     }
     case 'force-reset': {
       refuseMore(command, rest);
       const cluster =
-        text(values, 'cluster') ?? refuse('force-reset needs the id of the cluster: --cluster, as status shows it');
-      const members = text(values, 'members') ?? refuse('force-reset needs the nodes that go on: --members');
+        text(values, 'cluster') ?? refuse('force-reset requires --cluster with the cluster id from quorate status');
+      const members = text(values, 'members') ?? refuse('force-reset requires --members with the surviving nodes');
       return { command, ...asked, cluster, members: members.split(',') };
     }
   }
 }
 
 function parseNode(rest: readonly string[], values: Values): NodeCommand {
-  if (rest[0] === '_' && values['name'] !== undefined) refuse('_ looks for a free name: with --name give a number');
+  if (rest[0] === '_' && values['name'] !== undefined)
+    refuse('_ picks a free name and cannot be used with --name; pass a number');
   return {
     command: 'node',
     number: rest.length === 0 && values['peers'] !== undefined ? 'next' : parseNumber(rest),

@@ -40,7 +40,7 @@ export class ProgramGroup {
     this.#env = env;
     this.#guard = spawn('sh', ['-c', GUARD], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
     this.#guard.on('error', () =>
-      process.stderr.write('quorate: there is no sh to end the command if this is killed\n'),
+      process.stderr.write('quorate: Cannot start sh, so the command will keep running if quorate is killed.\n'),
     );
     this.#guard.unref();
     // The watchdog may have been killed.
@@ -52,7 +52,7 @@ export class ProgramGroup {
       child.once('error', reject).once('exit', (code, signal) => resolve(code ?? exitCodeOf(signal as NodeJS.Signals)));
     }).catch((error: Error) => {
       const isMissing = hasCode(error, 'ENOENT') || program === '';
-      process.stderr.write(`quorate: cannot run ${program || "''"}: ${isMissing ? 'not found' : error.message}\n`);
+      process.stderr.write(`quorate: Cannot run ${program || "''"}: ${isMissing ? 'not found' : error.message}\n`);
       return isMissing ? NOT_FOUND : NOT_RUNNABLE;
     });
   }

@@ -28,7 +28,7 @@ export function createJsonOutput(stdout: Writable): Output {
 /** Runs one snippet. Resolves to true if it did not throw. */
 export async function runCode(evaluate: Evaluate, code: string, output: Output): Promise<boolean> {
   const reply = await evaluate(code);
-  if (reply.kind === 'incomplete') output.reply({ kind: 'error', text: `the code is not complete: ${code}` });
+  if (reply.kind === 'incomplete') output.reply({ kind: 'error', text: `Incomplete statement: ${code}` });
   else output.reply(reply);
   return reply.kind === 'value';
 }
@@ -59,7 +59,7 @@ export async function runPiped(evaluate: Evaluate, input: Readable, options: Pip
     if (reply.kind !== 'incomplete') output.reply(reply);
   }
   if (pending === '') return allWell;
-  output.reply({ kind: 'error', text: `the input ended within: ${pending}` });
+  output.reply({ kind: 'error', text: `Incomplete statement at the end of the input: ${pending}` });
   return false;
 }
 

@@ -44,7 +44,8 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
   const folder = dirname(session.historyFile);
   // The REPL also works without a history, so errors are ignored.
   if (server.terminal && isPrivate(folder)) server.setupHistory(session.historyFile, () => {});
-  else if (server.terminal && existsSync(folder)) show(`no history is kept: others can write to ${folder}`);
+  else if (server.terminal && existsSync(folder))
+    show(`The REPL history is disabled, because other users can write to ${folder}.`);
   onShow(show);
   signal.addEventListener('abort', () => server.close(), { once: true });
   return new Promise((resolve) => server.once('exit', () => resolve()));

@@ -19,9 +19,9 @@ export async function runTourCommand(
   const onSignal = (): void => tour.interrupt();
   for (const signal of SIGNALS) process.once(signal, onSignal);
   try {
-    const held = await tour.run(steps);
+    const passed = await tour.run(steps);
     if (command.repl ?? (stdin.isTTY && stdout.isTTY && !command.json)) await playground(tour);
-    return held ? EXIT_CODES.ok.code : EXIT_CODES.failed.code;
+    return passed ? EXIT_CODES.ok.code : EXIT_CODES.failed.code;
   } finally {
     await tour.close();
     for (const signal of SIGNALS) process.off(signal, onSignal);
@@ -30,9 +30,9 @@ export async function runTourCommand(
 
 /** The tour ends with two nodes killed, so the REPL needs a restarted cluster. */
 async function playground(tour: Tour): Promise<void> {
-  process.stdout.write('\nAll three nodes start again, with the keys that they stored on disk.\n');
+  process.stdout.write('\nRestarting all three nodes with the keys that they stored on disk.\n');
   await tour.stopNodes();
   await Promise.all([tour.start(2), tour.start(3)]);
-  process.stdout.write("Try  await get('apple')  or  await put('plum', 1)  - and .exit to leave.\n");
+  process.stdout.write("Try get('apple') or put('plum', 1). Type help for more, or .exit to leave.\n");
   await tour.startOnTerminal(1);
 }

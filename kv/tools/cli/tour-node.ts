@@ -74,7 +74,7 @@ export class TourNode {
       };
       void this.#exited.then(() => {
         timer.cancel();
-        reject(this.#failure('ended while it started'));
+        reject(this.#failure('exited during its start'));
       });
     });
   }
@@ -82,7 +82,7 @@ export class TourNode {
   /** Runs code on the node. Rejects with `failed` if the node exits before it replies. */
   evaluate(code: string): Promise<Reply> {
     return new Promise((resolve, reject) => {
-      if (!this.#isRunning) return reject(this.#failure('does not run any more'));
+      if (!this.#isRunning) return reject(this.#failure('is no longer running'));
       this.#waiting.push({ resolve, reject });
       this.#child.stdin?.write(`${JSON.stringify(code)}\n`);
     });
@@ -116,12 +116,12 @@ export class TourNode {
 
   #onExit(): void {
     this.#isRunning = false;
-    for (const { reject } of this.#waiting.splice(0)) reject(this.#failure('ended before it answered'));
+    for (const { reject } of this.#waiting.splice(0)) reject(this.#failure('exited before it replied'));
   }
 
   #failure(what: string): CommandError {
     const complaint = this.#complaints.trim().split('\n').at(-1) ?? '';
-    return new CommandError('failed', `node n${this.number} ${what}${complaint === '' ? '' : `: ${complaint}`}`);
+    return new CommandError('failed', `Node n${this.number} ${what}${complaint === '' ? '' : `: ${complaint}`}`);
   }
 }
 

@@ -5,8 +5,8 @@ export interface CheckResult {
   readonly node: number;
   readonly code: string;
   readonly expected: string;
-  readonly happened: string;
-  readonly held: boolean;
+  readonly actual: string;
+  readonly passed: boolean;
   readonly elapsedMs: number;
 }
 
@@ -22,15 +22,15 @@ export function createTextReport(out: Writable): TourReport {
   return {
     step: (number, text) => line(`\n${number}. ${text}`),
     news: (text) => line(`   ${text}`),
-    check({ node, code, expected, happened, held, elapsedMs }) {
+    check({ node, code, expected, actual, passed, elapsedMs }) {
       line(`   n${node}> ${code}`);
       line(`      expected  ${expected}`);
-      line(`      happened  ${happened}   ${held ? 'held' : 'DID NOT HOLD'}, ${elapsedMs.toFixed(0)} ms`);
+      line(`      actual    ${actual}   ${passed ? 'passed' : 'FAILED'}, ${elapsedMs.toFixed(0)} ms`);
     },
     end(results) {
-      const failed = results.filter(({ held }) => !held).length;
+      const failed = results.filter(({ passed }) => !passed).length;
       line(
-        `\n${failed === 0 ? `All ${results.length} expectations held.` : `${failed} of ${results.length} expectations did not hold.`}`,
+        `\n${failed === 0 ? `All ${results.length} checks passed.` : `${failed} of ${results.length} checks failed.`}`,
       );
     },
   };
@@ -42,6 +42,6 @@ export function createJsonReport(out: Writable): TourReport {
     step: (number, text) => line('step', { number, text }),
     news: (text) => line('news', { text }),
     check: (result) => line('check', result),
-    end: (results) => line('end', { checks: results.length, failed: results.filter(({ held }) => !held).length }),
+    end: (results) => line('end', { checks: results.length, failed: results.filter(({ passed }) => !passed).length }),
   };
 }

@@ -26,8 +26,8 @@ function makeFolder(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'quorate-tour-'));
   } catch (error) {
-    const text = `the tour cannot make its folder in ${tmpdir()} (${(error as Error).message})`;
-    throw new CommandError('state', `${text}: set TMPDIR to a folder that can be written to`, error);
+    const text = `Cannot create a directory for the tour in ${tmpdir()} (${(error as Error).message})`;
+    throw new CommandError('state', `${text}. Set TMPDIR to a writable directory.`, error);
   }
 }
 
@@ -57,7 +57,7 @@ export class Tour {
       return await this.#walk(steps);
     } catch (error) {
       // An interrupt kills the nodes, so it is the real cause of this error.
-      if (this.#leaving.signal.aborted) throw new CommandError('interrupted', 'the tour was interrupted');
+      if (this.#leaving.signal.aborted) throw new CommandError('interrupted', 'The tour was interrupted.');
       throw error;
     }
   }
@@ -77,7 +77,7 @@ export class Tour {
       }
     }
     this.#report.end(results);
-    return results.length > 0 && results.every(({ held }) => held);
+    return results.length > 0 && results.every(({ passed }) => passed);
   }
 
   async start(number: number): Promise<TourNode> {
@@ -126,10 +126,10 @@ export class Tour {
   async #check({ node, code, expected, withinMs = 0 }: Check): Promise<CheckResult> {
     const begin = this.#env.now();
     for (;;) {
-      const happened = await this.#evaluate(node, code);
+      const actual = await this.#evaluate(node, code);
       const elapsedMs = this.#env.now() - begin;
-      const held = happened === expected;
-      if (held || elapsedMs >= withinMs) return { node, code, expected, happened, held, elapsedMs };
+      const passed = actual === expected;
+      if (passed || elapsedMs >= withinMs) return { node, code, expected, actual, passed, elapsedMs };
       await sleep(this.#env, AGAIN_MS);
     }
   }

@@ -46,7 +46,7 @@ test('the command goes on without its output and says so; without stderr it has 
   const command = `${process.execPath} ${COMMAND}`;
   const code = "console.error('put', (await put(1, 1)).ok)";
   const node = await machine.startShell(`${command} node 1 --cluster-size 1 --json --eval "${code}" > ${FULL}`).ended;
-  assert.match(node.stderr, /^quorate: output is lost: ENOSPC.*\nput true$/m);
+  assert.match(node.stderr, /^quorate: Cannot write to stdout: ENOSPC.*\nput true$/m);
   assert.equal(node.status, 1);
   assert.equal((await machine.startShell(`${command} node one 2> ${FULL}`).ended).status, 2);
 });

@@ -36,11 +36,14 @@ test('a given file that others can write, or that is not there, is refused', (t)
   const file = join(folderFor(t), 'secret');
   refuses(
     () => givenCookie({ cookie: undefined, cookieFile: file }, {}),
-    /cannot read the cookie in \S+secret \(ENOENT/,
+    /Cannot read the cookie file \S+secret \(ENOENT/,
   );
   writeFileSync(file, 'secret');
   chmodSync(file, 0o666);
-  refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /can write \S+secret: chmod go-w/);
+  refuses(
+    () => givenCookie({ cookie: undefined, cookieFile: file }, {}),
+    /secret is writable by other users.*chmod go-w/,
+  );
 });
 
 test('the command takes any cookie that the library takes, as the two lines of openssl rand -base64 64', (t) => {
@@ -50,7 +53,7 @@ test('the command takes any cookie that the library takes, as the two lines of o
   assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, {}), cookie);
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: file }), cookie);
   writeFileSync(file, Buffer.alloc(32));
-  refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /holds no cookie/);
+  refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /secret is empty/);
   assert.throws(
     () => withEnvironment({}, { QUORATE_COOKIE_FILE: file }),
     badarg({ condition: 'variable_file_unusable', why: /is empty/ }),

@@ -58,7 +58,7 @@ test('--version prints the version of the package', async (context) => {
 
 test('wrong arguments end with 2 before anything has started', async (context) => {
   const machine = await Machine.create(context);
-  assertFailure(await machine.run(['node', 'one']), 'usage', /number of a node.*see --help/);
+  assertFailure(await machine.run(['node', 'one']), 'usage', /node number.*see --help/);
   assertFailure(await machine.run(['node', '1', '--clustersize', '3']), 'usage', /Unknown option '--clustersize'/);
 });
 
@@ -98,7 +98,7 @@ test('a wrong cookie ends with 5', async (context) => {
   const first = machine.start(['node', '1', '--no-repl', '--cookie', 'right']);
   await first.until(/node_started/);
   const ended = await machine.run(['node', '2', '--cookie', 'wrong', '--eval', '1']);
-  assertFailure(ended, 'wrongCookie', /n1@127\.0\.0\.1 has another cookie.*--cookie/);
+  assertFailure(ended, 'wrongCookie', /n1@127\.0\.0\.1 has a different cookie.*--cookie/);
   first.child.kill('SIGTERM');
   assert.equal((await first.ended).status, 0, 'the node that was there first served on');
 });
@@ -291,7 +291,7 @@ test('a node that was on disk and is started without, or cannot read its hard st
 
 test('a tour without a temporary folder ends with 6', async (context) => {
   const { ended } = (await Machine.create(context)).startShell(`TMPDIR=/dev/null ${process.execPath} ${COMMAND} tour`);
-  assertFailure({ ...(await ended), stdout: '' }, 'state', /cannot make its folder in \/dev\/null .*set TMPDIR/);
+  assertFailure({ ...(await ended), stdout: '' }, 'state', /Cannot create a directory .* \/dev\/null .*Set TMPDIR/);
 });
 
 test('a node in a working directory that was removed ends with 2', async (context) => {

@@ -55,6 +55,6 @@ test('no history is kept where another user could put a link in its place', asyn
     input.write('6000 * 7\n');
     await runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
     assert.equal(existsSync(session.historyFile), mode === 0o700);
-    assert.equal(shown.includes('no history is kept'), mode !== 0o700);
+    assert.equal(shown.includes('history is disabled'), mode !== 0o700);
   }
 });

@@ -38,13 +38,13 @@ test("after an error of an earlier line's timer nothing hangs, and no line overt
   const lines = ['let failing = new Promise(() => setTimeout(JSON.parse, 1, "{"))', 'await failing', '"works"', ''];
   const { status, stdout, stderr } = await (await Machine.create(context)).run(ALONE, lines.join('\n'));
   assert.deepEqual([status, stdout], [EXIT_CODES.failed.code, '']);
-  assert.match(stderr, /code that had returned: SyntaxError[^]*await failing. is given up/);
+  assert.match(stderr, /asynchronous error: SyntaxError[^]*Aborted .await failing/);
 });
 
 test('such an error has nothing that a terminal obeys, and no line of its own', async (context) => {
   const line = String.raw`let failing = new Promise(() => setTimeout(JSON.parse, 1, "\x1b[2J\nforged"))`;
   const { stderr } = await (await Machine.create(context)).run(ALONE, `${line}\nawait failing\n`);
-  assert.match(stderr, /code that had returned: .*\\u001b\[2J\n {4}forged/);
+  assert.match(stderr, /asynchronous error: .*\\u001b\[2J\n {4}forged/);
 });
 
 test('a file as input is run, and one that cannot be read is told', async (context) => {

@@ -155,7 +155,7 @@ test('--release stops the command with SIGTERM and then SIGKILL before the next 
   const { status, stdout, stderr } = await first.ended;
   assert.equal(status, 128 + 9);
   assert.match(stdout, /asked/);
-  assert.match(stderr, /the lock job could not be kept/);
+  assert.match(stderr, /lock job was lost/);
   await second.ended;
   assert.equal((await shared.run([...release, '--force'])).status, EXIT_CODES.refused.code);
 });
@@ -193,7 +193,7 @@ test('without a quorum the command gets SIGTERM and then SIGKILL', async (contex
   const first = lockShell(machine, `trap 'echo asked' TERM; echo begins; while :; do sleep 0.01; done`);
   await first.until(/begins/);
   node.child.kill('SIGSTOP');
-  await first.until(/asked[^]*could not be kept/);
+  await first.until(/asked[^]*was lost/);
   node.child.kill('SIGCONT');
   assert.equal((await first.ended).status, 128 + 9);
 });
@@ -266,7 +266,7 @@ test('a command that has filled the pipe of its stderr is still killed in time',
 test('a lock that is taken away is kept for the lease duration of its holder', async () => {
   await lockShell(shared, 'echo has it; sleep 1000', '--lease', '4000').until(/has it/);
   const sinceMs = performance.now();
-  assert.match((await shared.run(['locks', '--release', 'job', '--force'])).stderr, /keeping job for 4 s/);
+  assert.match((await shared.run(['locks', '--release', 'job', '--force'])).stderr, /Holding job for 4 s/);
   assert.ok(performance.now() - sinceMs > 4000);
 });
 
@@ -274,7 +274,7 @@ test('a lock that is taken away stays blocked if the releasing command is killed
   await lockShell(shared, 'echo has it; sleep 1000', '--lease', '10000').until(/has it/);
   const sinceMs = performance.now();
   const release = shared.start(['locks', '--release', 'job', '--force']);
-  await release.until(/keeping job/);
+  await release.until(/Holding job/);
   release.kill('SIGKILL');
   assert.equal((await lockShell(shared, 'true', ...PATIENT, '--wait', '60000').ended).status, 0);
   assert.ok(performance.now() - sinceMs > 10_000);
@@ -285,9 +285,9 @@ test('--release reports when the lock is taken away from it in turn', async (con
   await lockShell(machine, 'echo has it; sleep 1000', '--lease', '30000').until(/has it/);
   const release = (): RunningCommand => machine.start(['locks', '--release', 'job', '--force']);
   const first = release();
-  await first.until(/keeping job/);
+  await first.until(/Holding job/);
   release();
-  await first.until(/job could not be kept/);
+  await first.until(/Lost job early/);
 });
 
 test("an empty QUORATE_DATA_DIR directory does not fall back to the user's cluster", async () => {

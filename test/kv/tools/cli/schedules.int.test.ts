@@ -27,7 +27,7 @@ test('schedules are listed, run by hand, paused and resumed', async (context) =>
   assert.match((await machine.run(['schedules', 'run', 'reports'])).stderr, /no schedule reports/);
   assert.match(
     (await machine.run(['schedules', 'stop', 'report'])).stderr,
-    /schedules knows run, pause, resume, not stop/,
+    /unknown action stop .* run, pause, resume/,
   );
 });
 

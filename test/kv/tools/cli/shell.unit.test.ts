@@ -81,7 +81,7 @@ test('an input that ends in the middle of a statement is an error', async () => 
     }),
     false,
   );
-  assert.match(err.text(), /the input ended within: f\(/);
+  assert.match(err.text(), /end of the input: f\(/);
   assert.equal(await runCode(evaluate, 'f(', createTextOutput(err.stream, err.stream)), false);
 });
 

@@ -12,8 +12,8 @@ test('the tour holds in every step, ends with 0 and leaves nothing behind', asyn
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await machine.run([]);
   assert.equal(status, 0, stdout + stderr);
-  assert.match(stdout, /All \d+ expectations held\./);
-  assert.doesNotMatch(stdout, /DID NOT HOLD/);
+  assert.match(stdout, /All \d+ checks passed\./);
+  assert.doesNotMatch(stdout, /FAILED/);
   assert.match(stdout, /\[quorum:yes\] \[cluster:2\/3\]/);
   assert.match(stdout, /n3 was killed with SIGKILL/);
   assert.deepEqual(readdirSync(machine.folder), []);
@@ -25,9 +25,9 @@ test('with --json each check is a line of JSON', { skip: unlessSoak }, async (co
   const lines = stdout
     .trim()
     .split('\n')
-    .map((line) => JSON.parse(line) as { event: string; held?: boolean; failed?: number });
+    .map((line) => JSON.parse(line) as { event: string; passed?: boolean; failed?: number });
   assert.equal(status, 0, stdout);
-  assert.ok(lines.filter(({ event, held }) => event === 'check' && held === true).length > 10);
+  assert.ok(lines.filter(({ event, passed }) => event === 'check' && passed === true).length > 10);
   assert.equal(lines.at(-1)?.failed, 0);
 });
 
@@ -57,9 +57,9 @@ test('a step that does not hold is told, and ends with 1', async (context) => {
   ];
   const { status, stdout } = await machine.start([], writeTour(machine.folder, steps)).ended;
   assert.equal(status, 1, stdout);
-  assert.match(stdout, /expected {2}3\n {6}happened {2}2 {3}DID NOT HOLD/);
-  assert.match(stdout, /happened {2}ReferenceError: nothing is not defined {3}DID NOT HOLD/);
-  assert.match(stdout, /2 of 3 expectations did not hold\./);
+  assert.match(stdout, /expected {2}3\n {6}actual {4}2 {3}FAILED/);
+  assert.match(stdout, /actual {4}ReferenceError: nothing is not defined {3}FAILED/);
+  assert.match(stdout, /2 of 3 checks failed\./);
   assert.deepEqual(readdirSync(machine.folder), ['tour.mjs']);
 });
 
@@ -77,7 +77,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       { kind: 'check', node: 1, code: '1', expected: 'never', withinMs: 60_000 },
     ]);
     const tour = machine.start([], program);
-    const pid = Number((await tour.until(/happened {2}(\d+)/))[1]);
+    const pid = Number((await tour.until(/actual {4}(\d+)/))[1]);
     assert.ok(isAlive(pid));
     tour.child.kill(signal);
     assert.equal((await tour.ended).status, 130);
