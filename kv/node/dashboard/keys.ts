@@ -35,9 +35,9 @@ export async function observeKey(bucket: string, id: string): Promise<KeyAnswer>
   const key = keyOfId(id);
   const none = { ...unnamed, name: describeName(key) };
   const options = { bucket, timeoutMs: ANSWER_MS };
+  // This fails in Postgres and Redis mode, which have no voters. If the store is unavailable, the read reports that.
   const members = await PaxosKV.instanceStatus(key, options);
-  if (!members.ok) return { ...none, problem: members.message };
-  const shown = [...members.value].map(([node, { kind }]) => ({ node, holds: HELD[kind] }));
+  const shown = [...(members.ok ? members.value : [])].map(([node, { kind }]) => ({ node, holds: HELD[kind] }));
   try {
     const request = { kind: 'get', key: encodedOfId(id), timeoutMs: ANSWER_MS } as const;
     const cell = await runRequest(bucket, request, {}, liveCell);

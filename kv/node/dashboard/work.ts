@@ -12,8 +12,7 @@ import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
 const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
 const ANSWER_MS = 2500;
-const NO_QUORUM =
-  'No quorum, so this data cannot be read. No lock is granted and no singleton or job starts until a quorum is back.';
+const NO_QUORUM = 'The store is unavailable. Until it is back, no lock is granted, and no singleton or job starts.';
 
 /** Returns the items whose name contains `find`. Must be called in a process. */
 export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {

@@ -1,20 +1,25 @@
 /** The dashboard in a real browser, on a real cluster. */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { BrowserContext, Page } from 'playwright-core';
 import type { ClusterAnswer } from '../../../../kv/node/dashboard/answers.ts';
 import { skipWithoutChromium, startBrowser } from '../../../kit/browser.ts';
+import { temporaryDirectory } from '../../../kit/directories.ts';
+import { freePort } from '../../../kit/ports.ts';
+import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
+import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
 import { PATIENT } from '../../kit/cluster-inside.ts';
-import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
+import { ClusterProgram, NodeProgram } from '../../kit/cluster-program.ts';
 import { enlarged, VIEWS } from './kit.ts';
 
 type Shop = NodeProgram<'observe' | 'shop' | 'fill' | 'crash' | 'stop'>;
 
 const skip = skipWithoutChromium();
+const program = new URL('./shop-program.js', import.meta.url);
 
 /** Starts three nodes that have data for every view, and a dashboard on the first. */
 async function openShop(test: TestContext): Promise<{ readonly nodes: readonly Shop[]; readonly url: string }> {
-  const program = new URL('./shop-program.js', import.meta.url);
   const cluster = await ClusterProgram.create({ threads: 0, logger: false, ...PATIENT }, { program });
   test.after(() => cluster.end());
   const nodes = (await Promise.all([1, 2, 3].map((number) => cluster.start(number)))) as unknown as Shop[];
@@ -151,7 +156,7 @@ test(
     await page.locator('.schedules .name a').first().click();
     await page.getByRole('columnheader', { name: 'Outcome' }).waitFor();
     for (const node of nodes.slice(1)) await node.kill();
-    await page.getByText('No quorum, so this data cannot be read').waitFor();
+    await page.getByText('The store is unavailable').waitFor();
     assert.equal((await page.locator('nav [aria-current]').innerText()).trim(), 'Schedules');
   },
 );
@@ -177,3 +182,60 @@ test('fifty nodes with long names fit the screen', { skip }, async (t) => {
   }
   assert.deepEqual(complaints, []);
 });
+
+interface Mode {
+  readonly skip?: string | false;
+  /** The status in the dashboard's header. */
+  readonly header: string;
+  /** Prepares the mode, and returns the options of two instances. */
+  readonly options: (t: TestContext, directory: string) => Promise<readonly object[]>;
+}
+
+const twice = (options: object): object[] => [options, options];
+
+const MODES: Readonly<Record<string, Mode>> = {
+  local: { header: 'quorum, 1 of 1', options: async (_t, dataDir) => twice({ local: true, dataDir }) },
+  peers: {
+    header: 'quorum, 2 of 2',
+    async options(_t, directory) {
+      const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+      return ['a', 'b'].map((name) => ({ peers, cookie: 'secret', dataDir: join(directory, name) }));
+    },
+  },
+  Postgres: {
+    skip: skipWithoutPostgres(),
+    header: 'postgres connected',
+    options: async (t) => twice({ postgres: (await PostgresServer.start(t)).url }),
+  },
+  Redis: {
+    skip: skipWithoutRedis(),
+    header: 'redis connected',
+    options: async (t) => twice({ redis: urlsOf(await startServers(t)) }),
+  },
+};
+
+for (const [name, mode] of Object.entries(MODES))
+  test(`every view shows its data in ${name} mode`, { skip: skip || (mode.skip ?? false) }, async (t) => {
+    const nodes: Shop[] = [];
+    t.after(() => Promise.all(nodes.map((node) => node.kill())));
+    for (const options of await mode.options(t, temporaryDirectory(t))) {
+      nodes.push(new NodeProgram({ threads: 0, logger: false, ...PATIENT, ...options }, { program }));
+      await nodes.at(-1)?.started();
+    }
+    await Promise.all(nodes.map((node, i) => node.ask('shop', i + 1)));
+    const url = (await nodes[1]?.ask('observe', {})) as string;
+    const context = await startBrowser(t);
+    const complaints = watch(context, url);
+    const page = await context.newPage();
+    await page.goto(url);
+    await page.locator('.top').getByText(mode.header).waitFor();
+    await page.getByRole('region', { name: 'Nodes' }).locator('tbody tr').nth(1).waitFor();
+    for (const { view, shows } of VIEWS) {
+      await page.evaluate(`location.hash = '${view}'`);
+      for (const text of shows) await page.locator('main').getByText(text).first().waitFor();
+    }
+    await page.evaluate("location.hash = 'store'");
+    await page.getByRole('link', { name: 'offer/today' }).click();
+    for (const text of ['"2 for 1"', 'Expires in']) await page.locator('main').getByText(text).waitFor();
+    assert.deepEqual(complaints, []);
+  });

@@ -136,7 +136,7 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
           <Lifetimes until={key.until} />
         </>
       )}
-      <h3>Replicas</h3>
+      {key.members.length > 0 && <h3>Replicas</h3>}
       <ul class="held">
         {key.members.map(({ node, holds }) => (
           <li key={node}>
