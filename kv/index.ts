@@ -67,8 +67,7 @@ export type {
   PutResult,
   Refused,
 } from './bucket/operations/results.ts';
-export type { ObserverPage } from './node/dashboard/observe.ts';
-export type { ObserveOptions } from './node/dashboard/options.ts';
+export type { ObserveOptions, ObserverPage } from './node/dashboard/observe.ts';
 export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';

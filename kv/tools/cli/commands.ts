@@ -1,7 +1,6 @@
 /** The parsed arguments, with one type per command. */
 import type { Discovery } from '../../node/discovery.ts';
 import type { StorageKind } from '../../storage/hard-state.ts';
-import type { Serve } from './checks.ts';
 
 export interface TourCommand {
   readonly command: 'tour';
@@ -104,6 +103,11 @@ export interface SchedulesCommand extends Asking {
   readonly command: 'schedules';
   /** The action to apply to a schedule. If undefined, the command lists all schedules. */
   readonly act: { readonly kind: 'run' | 'pause' | 'resume'; readonly name: string } | undefined;
+}
+
+export interface Serve {
+  readonly host?: string;
+  readonly port: number;
 }
 
 export interface ObserveCommand extends Asking {

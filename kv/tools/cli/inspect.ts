@@ -1,16 +1,15 @@
 /**
- * The read-only REPL helpers `ps()`, `tree()` and `info(pid)`, which inspect the processes of a running node. A
- * supervisor that does not reply within a second is shown without its children.
+ * The read-only REPL helpers `help`, `ps()`, `tree()` and `info(pid)`. A supervisor that does not reply within a second
+ * is shown without its children.
  */
-import type { LocalNode, ProcessInfo } from '../../../runtime/index.ts';
+import { isPid, type LocalNode, type Pid, type ProcessInfo } from '../../../runtime/index.ts';
 import { BadArgumentError, describeTerm, pidThread, plainText } from '../../../runtime/internal.ts';
-import { isPid, type Pid } from '../../../runtime/index.ts';
 import { getStatus, Supervisor, type ChildInfo } from '../../../supervisors/index.ts';
 
 const PATIENCE_MS = 1000;
 
 /** Lines of text that the REPL prints without quotes. */
-export class Listing {
+class Listing {
   readonly lines: readonly string[];
 
   constructor(lines: readonly string[]) {
@@ -141,4 +140,31 @@ async function describeProcess(node: LocalNode, pid: Pid): Promise<DetailedInfo 
   if (info.kind !== 'server') return detailed;
   const status = await node.run((self) => getStatus(pid, { self, timeoutMs: PATIENCE_MS })).catch(() => null);
   return status === null ? detailed : { ...detailed, state: status.state };
+}
+
+const FIRST: readonly (readonly [code: string, what: string])[] = [
+  ['put("apple", 1)', 'writes a write-once key and returns the value that won'],
+  ['get("apple"), keys()', 'reads a key; lists all keys'],
+  ['kv.set("n", 1)', 'writes a mutable key; kv also has get, update, compareAndSet, delete, list, watch'],
+  ['quorate.status', 'shows the members, the quorum and current problems'],
+  ['ps(), tree(), info(pid)', 'inspects the processes of this node'],
+  ['spawn(async (self) => ...)', 'starts a process; self() returns the process of this shell'],
+  ['.help, .exit', 'REPL commands; Ctrl-C interrupts running code'],
+];
+
+/** Lists the most useful functions, followed by the names of all `bindings`. */
+export function createHelp(bindings: Readonly<Record<string, unknown>>): Listing {
+  const width = Math.max(...FIRST.map(([code]) => code.length)) + 2;
+  const names = Object.keys(bindings).sort((a, b) => a.localeCompare(b));
+  return new Listing([...FIRST.map(([code, what]) => code.padEnd(width) + what), '', ...wrap(names)]);
+}
+
+function wrap(names: readonly string[]): string[] {
+  const lines = ['Globals:'];
+  for (const name of names) {
+    const last = lines.at(-1) as string;
+    if (last.length + name.length > 100) lines.push(`  ${name}`);
+    else lines[lines.length - 1] = `${last} ${name}`;
+  }
+  return lines;
 }

@@ -1,27 +1,44 @@
 /** Starts the node of `quorate node`, together with the shell process in which the user's code runs. */
+import { AsyncResource } from 'node:async_hooks';
 import { join } from 'node:path';
-import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport } from '../../../runtime/internal.ts';
-import * as runtime from '../../../runtime/index.ts';
-import { hasCode, type LocalNode } from '../../../runtime/index.ts';
 import * as erlang from '../../../runtime/erlang/index.ts';
+import { hasCode, type LocalNode, type Self } from '../../../runtime/index.ts';
+import * as runtime from '../../../runtime/index.ts';
+import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport, type LogLine } from '../../../runtime/internal.ts';
 import * as supervisors from '../../../supervisors/index.ts';
 import * as store from '../../index.ts';
 import { checkClusterOptions } from '../../membership/options.ts';
 import { isDiscovery } from '../../node/discovery.ts';
-import { possibleNames } from '../../node/modes/peers.ts';
-import { startQuorate } from '../../node/quorate.ts';
-import type { Quorate } from '../../node/quorate.ts';
-import { PaxosRoles } from '../../store/roles/index.ts';
-import { CommandError, exitOf } from './exit-codes.ts';
-import { ensureCookie } from '../../storage/cookie-file.ts';
-import { givenCookie } from './cookie.ts';
-import { nodeDirectory, openDataDirectory, dataDirectory } from './local-state.ts';
-import { createHelp } from './help.ts';
-import { createInspection } from './inspect.ts';
-import type { NodeCommand } from './commands.ts';
-import type { Session, SessionEvents } from './session.ts';
-import { ShellProcess } from './shell-process.ts';
 import { NODE_LOG, type Log } from '../../node/log-messages.ts';
+import { possibleNames } from '../../node/modes/peers.ts';
+import { startQuorate, type Quorate } from '../../node/quorate.ts';
+import { ensureCookie } from '../../storage/cookie-file.ts';
+import { PaxosRoles } from '../../store/roles/index.ts';
+import type { NodeCommand } from './commands.ts';
+import { givenCookie } from './cookie.ts';
+import { CommandError, exitOf } from './exit-codes.ts';
+import { createHelp, createInspection } from './inspect.ts';
+import { dataDirectory, nodeDirectory, openDataDirectory } from './local-state.ts';
+
+export interface SessionEvents {
+  onLog(...line: LogLine): void;
+}
+
+/** A running node with its shell process. */
+export interface Session {
+  readonly name: string;
+  /** The global names of evaluated code. */
+  readonly bindings: Readonly<Record<string, unknown>>;
+  /** The path of the REPL history. */
+  readonly historyFile: string;
+  /** Calls `fn` in the shell process. */
+  runInside(fn: () => void): void;
+  /** Resolves to true when the node is ready, or to false after the timeout. */
+  waitForQuorum(timeoutMs: number): Promise<boolean>;
+  /** `Quorate.ready` without a timeout. */
+  ready(): Promise<unknown>;
+  stop(): Promise<void>;
+}
 
 const HOST = '127.0.0.1';
 const NUMBER_MAX = 999;
@@ -199,5 +216,53 @@ async function takenNames(): Promise<Set<string>> {
     return new Set((await directory.names(HOST)).map(({ name }) => name));
   } finally {
     await directory.close();
+  }
+}
+
+/**
+ * The process in which the user's code runs, so that `self()`, `receive()` and links work in the REPL. If it exits, for
+ * example because a linked process crashed, a new process replaces it, as in Erlang's shell.
+ */
+class ShellProcess {
+  readonly #node: LocalNode;
+  readonly #onEnd: (reason: string) => void;
+  #enter: ((fn: () => void) => void) | null = null;
+  #stopped = false;
+
+  constructor(node: LocalNode, onEnd: (reason: string) => void) {
+    this.#node = node;
+    this.#onEnd = onEnd;
+  }
+
+  /** Resolves when the process can run code. */
+  start(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const live = (_self: Self): Promise<never> => {
+        this.#enter = AsyncResource.bind((fn: () => void) => fn());
+        resolve();
+        return new Promise(() => {});
+      };
+      this.#node.run(live).catch((error: Error) => {
+        reject(error);
+        if (!this.#stopped && hasCode(error, 'exited')) this.#restart(error.message);
+      });
+    });
+  }
+
+  /** Calls `fn` in the process. */
+  runInside(fn: () => void): void {
+    if (this.#enter === null) throw new Error('the shell process has not started');
+    this.#enter(fn);
+  }
+
+  /** Disables restarts. Call this before the node stops. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  #restart(reason: string): void {
+    this.#onEnd(reason);
+    // The start fails only if the node is stopping, and then the shell is no longer needed.
+    this.start().catch(() => {});
   }
 }

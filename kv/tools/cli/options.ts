@@ -5,6 +5,7 @@
 import { parseArgs } from 'node:util';
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/times.ts';
 import { peerName } from '../../membership/peer-names.ts';
+import { readPeers } from '../../node/modes/peers.ts';
 import { peersOf } from '../../node/settings.ts';
 import { VOTERS_MAX } from '../../paxos/quorum.ts';
 import type {
@@ -15,9 +16,45 @@ import type {
   LockCommand,
   NodeCommand,
   SchedulesCommand,
+  Serve,
 } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { filled, nodeName, nodeNames, nodeOrAddress, peerList, readServe, whole } from './checks.ts';
+
+const NODE_NAME = /^[\w.-]+@(?:[\w.-]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i;
+
+/** Parses `PORT` or `HOST:PORT`, with an IPv6 address in brackets. Returns null for anything else. */
+function readServe(value: string): Serve | null {
+  const [, bracketed, plain, port] = /^(?:(?:\[([\da-f:]+)\]|([\w.-]+)):)?(\d{1,5})$/i.exec(value) ?? [];
+  if (port === undefined || Number(port) > 65_535) return null;
+  const host = bracketed ?? plain;
+  return { port: Number(port), ...(host === undefined ? {} : { host }) };
+}
+
+/** Returns a validator for integers in an inclusive range. */
+function whole(least: number, most: number): (value: string) => string | undefined {
+  return (value) => {
+    const fits = /^\d{1,9}$/.test(value) && Number(value) >= least && Number(value) <= most;
+    return fits ? undefined : `must be an integer from ${least} to ${most}`;
+  };
+}
+
+const filled = (value: string): string | undefined => (value === '' ? 'must be a path' : undefined);
+
+const nodeName = (value: string): string | undefined =>
+  NODE_NAME.test(value) ? undefined : 'must be a node name like n1@127.0.0.1';
+
+const nodeOrAddress = (value: string): string | undefined =>
+  peerName(value) === null ? 'must be a node name like n1@127.0.0.1, or HOST:PORT' : undefined;
+
+function peerList(value: string): string | undefined {
+  try {
+    return void readPeers({ peers: peersOf(value) });
+  } catch {
+    return 'must be addresses or node names separated by commas, dns:NAME[:PORT] or srv:NAME';
+  }
+}
+
+const nodeNames = (value: string): string | undefined => value.split(',').map(nodeName).find(Boolean);
 
 export const COMMANDS = [
   'tour',

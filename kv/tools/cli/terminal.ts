@@ -2,13 +2,14 @@
  * The interactive REPL. It is Node's REPL with the library's exports as globals, and it runs code in the shell process.
  * Log lines appear above the prompt without disturbing the current input.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { start } from 'node:repl';
+import { start, type REPLEval, type REPLServer } from 'node:repl';
 import type { Readable, Writable } from 'node:stream';
+import { isPlain } from '../../../runtime/internal.ts';
 import { bindGlobals, runTyped } from './evaluator.ts';
-import { interruptible, noteInterrupts } from './interrupt.ts';
-import type { Session } from './session.ts';
+import type { Session } from './local-session.ts';
 
 /** Receives the function that prints a line above the prompt. */
 export type OnShow = (show: (line: string) => void) => void;
@@ -70,4 +71,45 @@ function interruptibly(fn: () => void): void {
   } finally {
     for (const listener of listeners) process.on('SIGINT', listener);
   }
+}
+
+type Bindings = Readonly<Record<string, unknown>>;
+
+const lines = new AsyncLocalStorage<{ isInterrupted: boolean }>();
+
+/**
+ * Implements Ctrl-C for asynchronous code, which JavaScript cannot cancel. The library calls of an interrupted line
+ * never settle, so a loop stops at its next `await` of such a call.
+ */
+function noteInterrupts(server: REPLServer): void {
+  const evaluate = server.eval;
+  let running: { isInterrupted: boolean } | null = null;
+  server.prependListener('SIGINT', () => running && (running.isInterrupted = true));
+  const noted: REPLEval = (code, context, file, show) =>
+    lines.run((running = { isInterrupted: false }), () =>
+      evaluate.call(server, code, context, file, (error, value: unknown) => {
+        running = null;
+        show(error, value);
+      }),
+    );
+  Object.defineProperty(server, 'eval', { value: noted });
+}
+
+/** Wraps the functions among the bindings, including those in plain objects such as `kv`. Classes are not wrapped. */
+function interruptible(bindings: Bindings): Bindings {
+  const entries = Object.entries(bindings).map(([name, value]): [string, unknown] => {
+    if (typeof value === 'function' && /^[a-z]/.test(name)) return [name, new Proxy(value, { apply })];
+    return [
+      name,
+      typeof value === 'object' && value !== null && isPlain(value) ? interruptible(value as Bindings) : value,
+    ];
+  });
+  return Object.fromEntries(entries);
+}
+
+function apply(fn: (...args: unknown[]) => unknown, self: unknown, args: unknown[]): unknown {
+  const line = lines.getStore();
+  const result = fn.apply(self, args);
+  if (!(result instanceof Promise)) return result;
+  return result.finally(() => line?.isInterrupted === true && new Promise(() => undefined));
 }

@@ -2,10 +2,9 @@
 import type { Env } from '../../../runtime/index.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { TourCommand } from './commands.ts';
-import { createJsonReport, createTextReport } from './tour-report.ts';
+import { createJsonReport, createTextReport, Tour } from './tour.ts';
 import { TOUR_STEPS } from './tour-steps.ts';
 import type { TourAction } from './tour-steps.ts';
-import { Tour } from './tour.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 

@@ -4,18 +4,61 @@
  * tour. It stops its nodes and removes the directory when it exits.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Writable } from 'node:stream';
 import type { Env } from '../../../runtime/index.ts';
 import { sleep } from '../../../runtime/internal.ts';
 import { CommandError } from './exit-codes.ts';
-import type { Reply } from './reply.ts';
-import { runNodeOnTerminal, TourNode } from './tour-node.ts';
-import type { NodePlace } from './tour-node.ts';
-import type { CheckResult, TourReport } from './tour-report.ts';
+import type { Reply } from './shell.ts';
+import { runNodeOnTerminal, TourNode, type NodePlace } from './tour-node.ts';
 import type { TourAction } from './tour-steps.ts';
+
+export interface CheckResult {
+  readonly node: number;
+  readonly code: string;
+  readonly expected: string;
+  readonly actual: string;
+  readonly passed: boolean;
+  readonly elapsedMs: number;
+}
+
+export interface TourReport {
+  step(number: number, text: string): void;
+  news(line: string): void;
+  check(result: CheckResult): void;
+  end(results: readonly CheckResult[]): void;
+}
+
+export function createTextReport(out: Writable): TourReport {
+  const line = (text = ''): void => void out.write(`${text}\n`);
+  return {
+    step: (number, text) => line(`\n${number}. ${text}`),
+    news: (text) => line(`   ${text}`),
+    check({ node, code, expected, actual, passed, elapsedMs }) {
+      line(`   n${node}> ${code}`);
+      line(`      expected  ${expected}`);
+      line(`      actual    ${actual}   ${passed ? 'passed' : 'FAILED'}, ${elapsedMs.toFixed(0)} ms`);
+    },
+    end(results) {
+      const failed = results.filter(({ passed }) => !passed).length;
+      line(
+        `\n${failed === 0 ? `All ${results.length} checks passed.` : `${failed} of ${results.length} checks failed.`}`,
+      );
+    },
+  };
+}
+
+export function createJsonReport(out: Writable): TourReport {
+  const line = (event: string, fields: object): void => void out.write(`${JSON.stringify({ event, ...fields })}\n`);
+  return {
+    step: (number, text) => line('step', { number, text }),
+    news: (text) => line('news', { text }),
+    check: (result) => line('check', result),
+    end: (results) => line('end', { checks: results.length, failed: results.filter(({ passed }) => !passed).length }),
+  };
+}
 
 /** The delay before a check is retried. */
 const AGAIN_MS = 50;

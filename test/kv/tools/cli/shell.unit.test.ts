@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
-import type { Reply } from '../../../../kv/tools/cli/reply.ts';
-import { createJsonOutput, createTextOutput, runCode, runPiped } from '../../../../kv/tools/cli/shell.ts';
-import type { Evaluate } from '../../../../kv/tools/cli/shell.ts';
+import {
+  createJsonOutput,
+  createTextOutput,
+  runCode,
+  runPiped,
+  type Evaluate,
+  type Reply,
+} from '../../../../kv/tools/cli/shell.ts';
 
 /** Answers with the code itself; "(" asks for more, "!" throws; each answer takes a while. */
 function createEcho(): { evaluate: Evaluate; seen: string[] } {
