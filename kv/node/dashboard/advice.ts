@@ -14,7 +14,7 @@ export function adviceFor(status: StoreStatus | null, nodes: readonly ObservedNo
 }
 
 function aboutCondition({ code, text }: ObservedCondition, hasQuorum: boolean): Advice {
-  const level = !hasQuorum ? 'broken' : TRANSIENT.includes(code) ? 'note' : 'soon';
+  const level = !hasQuorum ? 'error' : TRANSIENT.includes(code) ? 'info' : 'warning';
   const [title = '', ...rest] = text.split(/(?<=\.) /);
   return { code, level, title, text: rest.join(' '), command: null };
 }
@@ -39,13 +39,13 @@ function aboutMissing(status: StoreStatus, nodes: readonly ObservedNode[], nowAt
   const [successor] = status.nonVoters;
   const text = `${risk} Start ${names}${successor === undefined ? '' : `, or give the vote to ${successor}`}.`;
   const command = successor === undefined ? null : `quorate replace ${missing[0]} ${successor}`;
-  return [{ code: 'members_missing', level: 'soon', title, text, command }];
+  return [{ code: 'members_missing', level: 'warning', title, text, command }];
 }
 
 /** The last time that a node lost its connection to a missing voter, or -Infinity if no event log has such an entry. */
 function lastDownAtMs(missing: readonly string[], nodes: readonly ObservedNode[]): number {
-  const happened = nodes.flatMap(({ figures }) => figures?.happened ?? []);
-  const downs = happened.filter(({ kind, subject }) => kind === 'down' && missing.includes(subject));
+  const events = nodes.flatMap(({ report }) => report?.events ?? []);
+  const downs = events.filter(({ kind, subject }) => kind === 'down' && missing.includes(subject));
   return Math.max(...downs.map(({ atMs }) => atMs));
 }
 

@@ -94,8 +94,10 @@ export class Answers {
     const nodes = await this.#fresh.get('cluster', () => this.#nodes.look(), 1);
     const nowAtMs = this.#node.scheduler.env.systemTime();
     // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
-    const isThere = nodes.some(({ node, figures, silent }) => node === from && figures !== null && silent !== 'gone');
-    const seenFrom = isThere ? from : (nodes.find(({ silent }) => silent === null)?.node ?? from);
+    const isThere = nodes.some(
+      ({ node, report, failure }) => node === from && report !== null && failure !== 'disconnected',
+    );
+    const seenFrom = isThere ? from : (nodes.find(({ failure }) => failure === null)?.node ?? from);
     const status = this.#nodes.statusOf(seenFrom);
     const advice = adviceFor(status, nodes, nowAtMs);
     return { nowAtMs, seenFrom, status, advice, nodes, mayAct: this.#mayAct, boundsMs: DURATIONS_MS };
@@ -122,7 +124,7 @@ export class Answers {
     return {
       total: found.reduce((sum, { total }) => sum + total, 0),
       shown: rows.slice(0, PROCESSES_MAX),
-      silent: heard.flatMap(([node, answer]) => (answer.ok ? [] : [node])),
+      unresponsive: heard.flatMap(([node, answer]) => (answer.ok ? [] : [node])),
     };
   }
 

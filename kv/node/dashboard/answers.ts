@@ -11,13 +11,13 @@ export interface NodeFigures {
   readonly nowAtMs: number;
   readonly startedAtMs: number;
   /** The id of the OS process, and the Node.js version. */
-  readonly program: { readonly pid: number; readonly node: string };
+  readonly osProcess: { readonly pid: number; readonly node: string };
   readonly threads: readonly ThreadFigures[];
   readonly peers: readonly PeerFigures[];
   readonly buckets: readonly BucketFigures[];
   readonly status: StoreStatus | null;
   /** The oldest event comes first. */
-  readonly happened: readonly Happening[];
+  readonly events: readonly Happening[];
 }
 
 export interface ThreadFigures {
@@ -92,8 +92,8 @@ export interface Happening {
   /** The sequence number in the node's event log. */
   readonly number: number;
   readonly atMs: number;
-  readonly kind: 'crash' | 'child' | 'up' | 'down' | 'slow' | 'said';
-  readonly isBad: boolean;
+  readonly kind: 'crash' | 'child' | 'up' | 'down' | 'stall' | 'log';
+  readonly isError: boolean;
   /** The name of the node, process or thread that the event is about. */
   readonly subject: string;
   readonly text: string;
@@ -110,17 +110,17 @@ export interface Happening {
 export interface ObservedNode {
   readonly node: string;
   /** Null if the node has never responded. If the last poll failed, this is an older report. */
-  readonly figures: Omit<NodeFigures, 'status'> | null;
+  readonly report: Omit<NodeFigures, 'status'> | null;
   /** Why the last poll failed, or null if it succeeded. */
-  readonly silent: 'gone' | 'late' | 'stranger' | null;
-  readonly heardAtMs: number | null;
+  readonly failure: 'disconnected' | 'timeout' | 'no_reporter' | null;
+  readonly reportedAtMs: number | null;
 }
 
 /** A problem and its remedy. */
 export interface Advice {
   /** The code of a condition, or `members_missing`. */
   readonly code: string;
-  readonly level: 'note' | 'soon' | 'broken';
+  readonly level: 'info' | 'warning' | 'error';
   readonly title: string;
   readonly text: string;
   readonly command: string | null;
@@ -157,7 +157,7 @@ export interface ObservedLock {
 
 export interface ObservedLeader extends ObservedLock {
   /** The value that the current leader has published. */
-  readonly says: string | null;
+  readonly value: string | null;
 }
 
 export interface ObservedTick {
@@ -244,7 +244,7 @@ export interface KeyAnswer {
    */
   readonly members: readonly {
     readonly node: string;
-    readonly holds: 'chosen' | 'accepted' | 'nothing' | 'silent';
+    readonly state: 'committed' | 'accepted' | 'nil' | 'unknown';
   }[];
 }
 
@@ -261,12 +261,12 @@ export interface ObservedProcess {
   /** The estimated size of the mailbox, plus that of the state if the process is a server. */
   readonly bytes: number;
   /** The number of processes in this row. A thread groups unnamed processes with the same code and an empty mailbox. */
-  readonly alike: number;
+  readonly groupSize: number;
 }
 
 export interface ProcessesAnswer extends Listed<ObservedProcess> {
   /** The nodes that did not respond. */
-  readonly silent: readonly string[];
+  readonly unresponsive: readonly string[];
 }
 
 export interface ProcessAnswer extends ObservedProcess {

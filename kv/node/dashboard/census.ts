@@ -20,7 +20,7 @@ import { sizeOf } from './size-of.ts';
 export type Order = 'mailbox' | 'memory';
 
 export type Census =
-  /** The `limit` processes with the longest mailbox or the most memory, among those that match `find`. */
+  /** The `most` processes with the longest mailbox or the most memory, among those that match `find`. */
   | { readonly kind: 'top'; readonly by: Order; readonly find: string; readonly most: number }
   | { readonly kind: 'supervisors'; readonly most: number }
   /** The live processes with these per-thread serial numbers. */
@@ -104,7 +104,7 @@ function withoutAlike(all: readonly Resident[]): ObservedProcess[] {
     const place = isAlike ? places.get(row.runs) : undefined;
     const known = place === undefined ? undefined : rows[place];
     if (place !== undefined && known !== undefined)
-      rows[place] = { ...known, name: null, bytes: known.bytes + row.bytes, alike: known.alike + 1 };
+      rows[place] = { ...known, name: null, bytes: known.bytes + row.bytes, groupSize: known.groupSize + 1 };
     else {
       if (isAlike) places.set(row.runs, rows.length);
       rows.push(row);
@@ -158,7 +158,7 @@ function rowOf(process: Resident, bytes: number): ObservedProcess {
     mailbox: mailCount,
     isWaiting: waiting,
     bytes,
-    alike: 1,
+    groupSize: 1,
   };
 }
 

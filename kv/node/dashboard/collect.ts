@@ -14,13 +14,13 @@ const ANSWER_MS = 1500;
 /** The timeout of a query for which a node has to ask its threads or supervisors. */
 const SEARCH_MS = 4000;
 
-export type Silence = NonNullable<ObservedNode['silent']>;
+export type Silence = NonNullable<ObservedNode['failure']>;
 
-export type Heard<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly silent: Silence };
+export type Heard<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly failure: Silence };
 
 interface Known {
-  figures: NodeFigures;
-  heardAtMs: number;
+  report: NodeFigures;
+  reportedAtMs: number;
 }
 
 export class Collector {
@@ -44,13 +44,13 @@ export class Collector {
   /** Queries one node. A timeout or a lost connection is returned as a result instead of a rejection. */
   async ask<T>(node: string, question: Question): Promise<Heard<T>> {
     const server = tuple2(OBSERVER, nameAtom(node));
-    const timeoutMs = question.kind === 'figures' ? ANSWER_MS : SEARCH_MS;
+    const timeoutMs = question.kind === 'report' ? ANSWER_MS : SEARCH_MS;
     try {
       const value = (await runProcess(this.#at, (self) => callServer(self, server, question, timeoutMs))) as T | null;
-      return value === null ? { ok: false, silent: 'late' } : { ok: true, value };
+      return value === null ? { ok: false, failure: 'timeout' } : { ok: true, value };
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
-      return { ok: false, silent: SILENCES[error.code] ?? 'late' };
+      return { ok: false, failure: SILENCES[error.code] ?? 'timeout' };
     }
   }
 
@@ -74,21 +74,21 @@ export class Collector {
 
   /** The cluster status in the node's last report. */
   statusOf(node: string): StoreStatus | null {
-    return this.#last.get(node)?.figures.status ?? null;
+    return this.#last.get(node)?.report.status ?? null;
   }
 
   async #hear(node: string): Promise<Silence | null> {
-    const answer = await this.ask<NodeFigures>(node, { kind: 'figures' });
-    if (!answer.ok) return answer.silent;
-    this.#last.set(node, { figures: answer.value, heardAtMs: this.#at.env.systemTime() });
+    const answer = await this.ask<NodeFigures>(node, { kind: 'report' });
+    if (!answer.ok) return answer.failure;
+    this.#last.set(node, { report: answer.value, reportedAtMs: this.#at.env.systemTime() });
     return null;
   }
 
-  #observed(node: string, silent: Silence | null): ObservedNode {
+  #observed(node: string, failure: Silence | null): ObservedNode {
     const known = this.#last.get(node);
-    if (known === undefined) return { node, figures: null, silent, heardAtMs: null };
-    const { status: _status, ...figures } = known.figures;
-    return { node, figures, silent, heardAtMs: known.heardAtMs };
+    if (known === undefined) return { node, report: null, failure, reportedAtMs: null };
+    const { status: _status, ...report } = known.report;
+    return { node, report, failure, reportedAtMs: known.reportedAtMs };
   }
 
   #newOnes(heard: ReadonlyMap<string, unknown>): readonly string[] {
@@ -100,15 +100,19 @@ export class Collector {
   #mentioned(heard: ReadonlyMap<string, unknown>): ReadonlySet<string> {
     const answering = [...this.#last].filter(([node]) => heard.get(node) === null);
     const said = answering.length === 0 ? [...this.#last] : answering;
-    const names = said.flatMap(([, { figures }]) => [
-      ...(figures.status?.configuration?.members.map(({ name }) => name) ?? []),
-      ...(figures.status?.nonVoters ?? []),
+    const names = said.flatMap(([, { report }]) => [
+      ...(report.status?.configuration?.members.map(({ name }) => name) ?? []),
+      ...(report.status?.nonVoters ?? []),
     ]);
     return new Set([this.first(), ...names]);
   }
 }
 
-const SILENCES: Readonly<Record<string, Silence>> = { noproc: 'stranger', noconnection: 'gone', timeout: 'late' };
+const SILENCES: Readonly<Record<string, Silence>> = {
+  noproc: 'no_reporter',
+  noconnection: 'disconnected',
+  timeout: 'timeout',
+};
 
 /** Sorts `n2` before `n10`. */
 const byName = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true });

@@ -42,7 +42,7 @@ export class Diary {
 
   add({ text, subject, ...line }: Line): void {
     this.#number += 1;
-    const blank = { isBad: false, stack: [], supervisor: null, child: null, durationMs: null };
+    const blank = { isError: false, stack: [], supervisor: null, child: null, durationMs: null };
     const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
     // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
     this.#kept.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
@@ -60,7 +60,7 @@ export class Diary {
       if (!OF_COMMANDS.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
     };
     const onDown = (node: string, reason: string): void => {
-      if (!OF_COMMANDS.test(node)) this.add({ kind: 'down', subject: node, text: reason, isBad: true });
+      if (!OF_COMMANDS.test(node)) this.add({ kind: 'down', subject: node, text: reason, isError: true });
     };
     this.#node.on('nodeup', onUp).on('nodedown', onDown);
     return () => {
@@ -82,7 +82,7 @@ export class Diary {
       subject,
       text: explainReason(reason).text,
       stack: stack.slice(0, STACK_MAX),
-      isBad: true,
+      isError: true,
     });
   }
 
@@ -92,7 +92,7 @@ export class Diary {
       kind: 'child',
       subject: registeredName?.name ?? supervisor.toString(),
       text: `${WORDS[context]}: ${explainReason(reason).text}`,
-      isBad: context !== 'child_terminated',
+      isError: context !== 'child_terminated',
       supervisor: supervisor.toString(),
       child: describeName(child.id),
     });
@@ -101,7 +101,7 @@ export class Diary {
   #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
     if (node !== this.#node.name) return;
     const text = ended ? `blocked its event loop for ${Math.round(durationMs)} ms` : 'is blocking its event loop';
-    this.add({ kind: 'slow', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
+    this.add({ kind: 'stall', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
   }
 }
 

@@ -12,7 +12,6 @@ import { fitting } from './work.ts';
 const SHOWN_MAX = 200;
 const VALUE_MAX = 20_000;
 const ANSWER_MS = 2500;
-const HELD = { committed: 'chosen', accepted: 'accepted', nil: 'nothing', unknown: 'silent' } as const;
 
 /** Resolves to the sorted keys, or to an error message. Must be called in a process. */
 export async function allKeys(bucket: string): Promise<readonly (readonly [name: string, key: unknown])[] | string> {
@@ -37,7 +36,7 @@ export async function observeKey(bucket: string, id: string): Promise<KeyAnswer>
   const options = { bucket, timeoutMs: ANSWER_MS };
   // This fails in Postgres and Redis mode, which have no voters. If the store is unavailable, the read reports that.
   const members = await PaxosKV.instanceStatus(key, options);
-  const shown = [...(members.ok ? members.value : [])].map(([node, { kind }]) => ({ node, holds: HELD[kind] }));
+  const shown = [...(members.ok ? members.value : [])].map(([node, { kind }]) => ({ node, state: kind }));
   try {
     const request = { kind: 'get', key: encodedOfId(id), timeoutMs: ANSWER_MS } as const;
     const cell = await runRequest(bucket, request, {}, liveCell);

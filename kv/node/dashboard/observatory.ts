@@ -28,20 +28,20 @@ export class Observatory {
   }
 
   start(threads: ReporterArgs['threads']): Promise<void> {
-    const reporter = { threads, diary: this.#diary, figures: () => this.#figures() };
+    const reporter = { threads, diary: this.#diary, report: () => this.#figures() };
     return runProcess(this.#node.scheduler, (self) => startReporter(self, reporter));
   }
 
   async #figures(): Promise<NodeFigures> {
     const node = this.#node.name;
     const nowAtMs = this.#node.scheduler.env.systemTime();
-    return nodeFigures(await this.#measure(), { node, nowAtMs, reasons: this.#reasons(), happened: this.#diary.lines });
+    return nodeFigures(await this.#measure(), { node, nowAtMs, reasons: this.#reasons(), events: this.#diary.lines });
   }
 
   /** Adds a line of the node's log to the event log. */
   onLog([level, text, fields]: LogLine): void {
     // Quorum changes are skipped, because the dashboard's header shows the quorum.
-    if (!('hasQuorum' in fields)) this.#diary.add({ kind: 'said', subject: '', text, isBad: level === 'error' });
+    if (!('hasQuorum' in fields)) this.#diary.add({ kind: 'log', subject: '', text, isError: level === 'error' });
   }
 
   async serve(options: ObserveOptions): Promise<ObserverPage> {
@@ -77,7 +77,7 @@ interface Moment {
   readonly nowAtMs: number;
   /** The node's health reasons: the conditions of the cluster, or why the store cannot report them. */
   readonly reasons: readonly Reason[];
-  readonly happened: readonly Happening[];
+  readonly events: readonly Happening[];
 }
 
 /** The kinds of operations that applications request. The other kinds are the store's background work. */
@@ -89,7 +89,7 @@ function nodeFigures({ cluster, threads, peers, buckets }: Measured, { reasons, 
   return {
     ...moment,
     startedAtMs: moment.nowAtMs - process.uptime() * 1000,
-    program: { pid: process.pid, node: process.version },
+    osProcess: { pid: process.pid, node: process.version },
     threads: threads.map(({ exits, queuedBytes: _queuedBytes, ...own }) => ({ ...own, crashed: exits.crashed })),
     peers,
     buckets: buckets.map(bucketFigures),

@@ -16,7 +16,7 @@ import { Fresh } from './fresh.ts';
 import { treesOf } from './trees.ts';
 import { markInternal } from '../../common/processes.ts';
 
-export const OBSERVER: Atom = nameAtom('Quorate.Observer');
+export const OBSERVER: Atom = nameAtom('Quorate.Reporter');
 
 /** The number of processes that the dashboard lists. */
 const PROCESSES_MAX = 60;
@@ -25,7 +25,7 @@ const FRESH_MS = 500;
 const FIND_MAX = 200;
 
 export interface Figures {
-  readonly kind: 'figures';
+  readonly kind: 'report';
 }
 export interface Trees {
   readonly kind: 'trees';
@@ -50,7 +50,7 @@ type ObserverCall =
 const isOrder: Shape = (value) => value === 'mailbox' || value === 'memory';
 const isShort: Shape = (value) => isText(value) && (value as string).length <= FIND_MAX;
 export const isQuestion: Shape = union({
-  figures: {},
+  report: {},
   trees: {},
   processes: { by: isOrder, find: isShort },
   process: { id: isShort },
@@ -65,7 +65,7 @@ function keyOf(question: Question): string {
 export interface ReporterArgs {
   readonly threads: () => Promise<readonly ThreadStats[]>;
   readonly diary: Diary;
-  readonly figures: () => Promise<NodeFigures>;
+  readonly report: () => Promise<NodeFigures>;
 }
 
 class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
@@ -89,7 +89,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   protected override onCall(question: Question, from: From<never>): CallResult<null, null> {
     const { self } = this;
     const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
-    const timesLonger = question.kind === 'figures' ? 1 : undefined;
+    const timesLonger = question.kind === 'report' ? 1 : undefined;
     this.#fresh.get(keyOf(question), () => this.#find(question), timesLonger).then(answer, () => answer(null));
     return Next.noreply(null);
   }
@@ -99,7 +99,7 @@ class Reporter extends StoreServer<null, ObserverCall, never, ReporterArgs> {
   }
 
   #find(question: Question): Promise<unknown> {
-    if (question.kind === 'figures') return this.#args.figures();
+    if (question.kind === 'report') return this.#args.report();
     // Each query scans all processes, including those of other queries, so the total cost is quadratic without a limit.
     if (this.#looking >= LOOKING_MAX) return Promise.reject(new Error('Too many concurrent dashboard queries.'));
     this.#looking += 1;
@@ -131,6 +131,6 @@ export async function startReporter(self: Self, args: ReporterArgs): Promise<voi
     markInternal(own);
     return Reporter.startLink(args, { self: own, name: OBSERVER });
   };
-  const supervisor = await Supervisor.startLink({ children: [{ id: 'observer', start }] }, { self });
+  const supervisor = await Supervisor.startLink({ children: [{ id: 'reporter', start }] }, { self });
   self.unlink(supervisor);
 }

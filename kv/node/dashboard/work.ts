@@ -74,7 +74,7 @@ function holderOf({ node, pid, sinceMs, token, permits }: LockRequestStatus): Ho
 
 async function withValue(lock: ObservedLock): Promise<ObservedLeader> {
   const current = isTooLong(lock.id) ? null : await leader.current(keyOfId(lock.id), { timeoutMs: ANSWER_MS });
-  return { ...lock, says: current && describeValue(current.value, NAME_MAX) };
+  return { ...lock, value: current && describeValue(current.value, NAME_MAX) };
 }
 
 function observedSchedule({ next, running, past, ...schedule }: ScheduleStatus): ObservedSchedule {

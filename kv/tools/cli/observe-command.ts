@@ -37,15 +37,15 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
 
 /** Returns the buckets that the contacted node runs. */
 async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]> {
-  const figures = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'figures' });
-  if (figures.ok) return figures.value.buckets.map(({ bucket }) => ({ bucket }));
+  const report = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'report' });
+  if (report.ok) return report.value.buckets.map(({ bucket }) => ({ bucket }));
   const why = {
-    stranger: 'it is still starting, or is not a quorate node',
-    late: 'the request timed out',
-    gone: 'the connection was lost',
+    no_reporter: 'it is still starting, or is not a quorate node',
+    timeout: 'the request timed out',
+    disconnected: 'the connection was lost',
   };
   throw new CommandError(
     'unreachable',
-    `Cannot get dashboard data from ${name}: ${why[figures.silent]}. Retry, or select another node with --name.`,
+    `Cannot get dashboard data from ${name}: ${why[report.failure]}. Retry, or select another node with --name.`,
   );
 }

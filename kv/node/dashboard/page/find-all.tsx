@@ -27,7 +27,7 @@ export function FindAll(): JSX.Element {
     const ending = new AbortController();
     const timer = setTimeout(async () => {
       const named = nodes.current.filter(({ node }) => node.includes(text)).slice(0, EACH_MAX);
-      const ofNodes = named.map(({ node }) => ({ what: 'node', name: node, to: linkTo('wire', { node }) }));
+      const ofNodes = named.map(({ node }) => ({ what: 'node', name: node, to: linkTo('metrics', { node }) }));
       const others = await findAll(text, ending.signal);
       if (!ending.signal.aborted) setFound([...ofNodes, ...others]);
     }, TYPING_MS);

@@ -33,7 +33,7 @@ interface Change {
 }
 
 interface Known {
-  readonly figures: Figures;
+  readonly report: Figures;
   readonly change: Change | null;
 }
 
@@ -47,11 +47,11 @@ export class History {
 
   add({ nowAtMs, nodes, boundsMs }: ClusterAnswer): void {
     const known = new Map<string, Known>();
-    for (const { node, figures, silent } of nodes) {
+    for (const { node, report, failure } of nodes) {
       const before = this.#known.get(node);
-      if (figures === null || silent !== null) continue;
-      const isSame = before?.figures.nowAtMs === figures.nowAtMs;
-      known.set(node, isSame ? before : { figures, change: changeOf(figures, before?.figures) });
+      if (report === null || failure !== null) continue;
+      const isSame = before?.report.nowAtMs === report.nowAtMs;
+      known.set(node, isSame ? before : { report, change: changeOf(report, before?.report) });
     }
     this.#known = known;
     this.moments.push({ ...momentOf(nowAtMs, nodes, known, boundsMs), waiting: this.waiting });
@@ -76,10 +76,10 @@ function momentOf(
       own.forEach((more, i) => (durations[i] = (durations[i] ?? 0) + more));
     }
   }
-  const peers = nodes.flatMap(({ figures, silent }) => (silent === null ? (figures?.peers ?? []) : []));
+  const peers = nodes.flatMap(({ report, failure }) => (failure === null ? (report?.peers ?? []) : []));
   const roundTrips = peers.flatMap(({ roundTripMs }) => roundTripMs ?? []);
   const byNode = (of: (threads: Figures['threads']) => number): Record<string, number> =>
-    Object.fromEntries([...known].map(([node, { figures }]) => [node, of(figures.threads)]));
+    Object.fromEntries([...known].map(([node, { report }]) => [node, of(report.threads)]));
   return {
     atMs,
     rates: changes.length === 0 ? null : rates,

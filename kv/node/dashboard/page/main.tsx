@@ -31,7 +31,7 @@ const SHOWN: Readonly<Record<View, () => JSX.Element>> = {
   schedules: SchedulesView,
   supervision: SupervisionView,
   processes: ProcessesView,
-  wire: WireView,
+  metrics: WireView,
 };
 
 const CLUSTER_MS = 2000;
@@ -108,17 +108,17 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
   const { status, nodes, seenFrom } = cluster;
   const config = status?.configuration;
   const isWhole = status !== null && status.connected >= status.clusterSize;
-  const health = status?.hasQuorum !== true ? 'broken' : 'well';
+  const health = status?.hasQuorum !== true ? 'error' : 'ok';
   const spare = config == null ? 0 : config.members.filter(({ state }) => state === 'voting').length - config.quorum;
   const [members, noun] = status?.backend == null ? [config?.members.length ?? 0, 'voter'] : [nodes.length, 'instance'];
-  const answering = nodes.filter(({ silent }) => silent === null);
+  const answering = nodes.filter(({ failure }) => failure === null);
   return (
     <header class="top">
       <h1>
         <a href={linkTo('cluster')}>quorate</a>
       </h1>
       <Pill health={health}>{quorumText(cluster)}</Pill>
-      {health === 'well' && !isWhole && spare === 0 && <Pill health="soon">no fault tolerance</Pill>}
+      {health === 'ok' && !isWhole && spare === 0 && <Pill health="warning">no fault tolerance</Pill>}
       <span class="soft sub">
         {members} {members === 1 ? noun : `${noun}s`}
         {nodes.length > members && `, ${nodes.length - members} non-voting`}
@@ -170,17 +170,17 @@ const FAILURES: readonly string[] = ['failed', 'died', 'missed'];
 
 /** The numbers beside a view in the navigation: how many items it has, and how many of them are failing. */
 function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number | null, broken: number] {
-  const figures = cluster.nodes.flatMap(({ figures: own }) => own ?? []);
+  const report = cluster.nodes.flatMap(({ report: own }) => own ?? []);
   switch (view) {
     case 'cluster':
     case 'actors':
-    case 'wire':
+    case 'metrics':
       return [null, 0];
     case 'store': {
       // Only voters count keys, and Postgres and Redis mode have none.
       if (cluster.status?.backend != null) return [null, 0];
       const buckets = new Map<string, number>();
-      for (const { bucket, keys } of figures.flatMap(({ buckets: own }) => own))
+      for (const { bucket, keys } of report.flatMap(({ buckets: own }) => own))
         if (bucket !== 'Paxtor') buckets.set(bucket, Math.max(keys, buckets.get(bucket) ?? 0));
       return [[...buckets.values()].reduce((sum, keys) => sum + keys, 0), 0];
     }
@@ -193,15 +193,15 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
     }
     case 'supervision': {
       const since = cluster.nowAtMs - CRASHED_MS;
-      const crashes = figures.flatMap(({ happened }) =>
-        happened.filter(({ kind, atMs }) => kind === 'crash' && atMs > since),
+      const crashes = report.flatMap(({ events }) =>
+        events.filter(({ kind, atMs }) => kind === 'crash' && atMs > since),
       );
       // A process that crashes repeatedly counts once.
       const broken = new Set(crashes.map(({ subject }) => subject)).size;
       return [broken === 0 ? null : broken, broken];
     }
     case 'processes':
-      return [figures.flatMap(({ threads }) => threads).reduce((sum, { processes }) => sum + processes, 0), 0];
+      return [report.flatMap(({ threads }) => threads).reduce((sum, { processes }) => sum + processes, 0), 0];
   }
 }
 

@@ -20,14 +20,14 @@ type Reach = number | null | undefined;
 /** The mean of the round-trip times that the two nodes report for their connection. */
 function reachOf(a: ObservedNode, b: ObservedNode): Reach {
   const said = [toward(a, b.node), toward(b, a.node)].filter((one) => one !== undefined);
-  if (said.length === 0) return a.silent === null && b.silent === null ? undefined : null;
+  if (said.length === 0) return a.failure === null && b.failure === null ? undefined : null;
   const times = said.filter((one) => one !== null);
   return times.length === 0 ? null : times.reduce((sum, ms) => sum + ms, 0) / times.length;
 }
 
-function toward({ figures, silent }: ObservedNode, node: string): Reach {
-  if (figures === null || silent !== null) return undefined;
-  const peer = figures.peers.find((one) => one.node === node);
+function toward({ report, failure }: ObservedNode, node: string): Reach {
+  if (report === null || failure !== null) return undefined;
+  const peer = report.peers.find((one) => one.node === node);
   return peer === undefined ? null : (peer.roundTripMs ?? Infinity);
 }
 
@@ -85,14 +85,14 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
       {nonVoters.map((nonVoter, i) => {
         const x = (width * (i + 0.5)) / nonVoters.length;
         const lost = members.filter(
-          (member) => nonVoter.silent === null && member.silent === null && reachOf(nonVoter, member) === null,
+          (member) => nonVoter.failure === null && member.failure === null && reachOf(nonVoter, member) === null,
         );
         return (
           <g key={nonVoter.node}>
             {lost.map((member) => (
               <path
                 key={member.node}
-                class="way lost"
+                class="edge lost"
                 d={lineOf({ x, y: 278 }, places[members.indexOf(member)] as Point)}
               />
             ))}
@@ -100,7 +100,7 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
           </g>
         );
       })}
-      {nonVoters.length > 0 && <path class="way non-voter" d={`M24 262H${width - 24}`} />}
+      {nonVoters.length > 0 && <path class="edge non-voter" d={`M24 262H${width - 24}`} />}
       {members.map((member, i) => (
         <Dot key={member.node} node={member} at={places[i] as Point} radius={27} />
       ))}
@@ -126,12 +126,12 @@ interface WayProps {
 function Way({ from, to, reach, isTold }: WayProps): JSX.Element {
   const isLost = reach === null || reach === undefined;
   const middle = { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 };
-  const look = isLost ? 'lost' : reach > 100 ? 'slow' : 'well';
+  const look = isLost ? 'lost' : reach > 100 ? 'warning' : 'ok';
   return (
     <g>
-      <path class={`way ${look}`} d={lineOf(from, to)} />
+      <path class={`edge ${look}`} d={lineOf(from, to)} />
       {isTold && !isLost && (
-        <text class="told" x={middle.x} y={middle.y + 4} text-anchor="middle">
+        <text class="rtt" x={middle.x} y={middle.y + 4} text-anchor="middle">
           {reachText(reach)}
         </text>
       )}
@@ -153,7 +153,7 @@ function Dot({
   const name = short(node.node);
   const isInside = name.length <= 5 && radius > 20;
   return (
-    <a href={linkTo('wire', { node: node.node })} aria-label={`${node.node}: ${role}`} class={`dot ${health}`}>
+    <a href={linkTo('metrics', { node: node.node })} aria-label={`${node.node}: ${role}`} class={`dot ${health}`}>
       <circle cx={at.x} cy={at.y} r={radius} />
       <text class="name" x={at.x} y={isInside ? at.y + 5 : at.y + radius + 16} text-anchor="middle">
         {name.length > 14 ? `${name.slice(0, 5)}…${name.slice(-8)}` : name}
@@ -190,7 +190,7 @@ function Grid({ members, nonVoters }: Nodes): JSX.Element {
           {rows.map((row) => (
             <tr key={row.node}>
               <th scope="row" class={members.includes(row) ? '' : 'soft'}>
-                <a href={linkTo('wire', { node: row.node })}>{short(row.node)}</a>
+                <a href={linkTo('metrics', { node: row.node })}>{short(row.node)}</a>
               </th>
               {members.map((column) => (
                 <Cell key={column.node} row={row} column={column} cluster={cluster} size={size} />
@@ -213,8 +213,8 @@ interface CellProps {
 function Cell({ row, column, cluster, size }: CellProps): JSX.Element {
   if (row === column) return <td class="self" />;
   const reach = reachOf(row, column);
-  const isGone = [row, column].some((one) => roleOf(cluster, one)[0] === 'gone');
-  const look = reach === null || reach === undefined ? (isGone ? 'gone' : 'lost') : reach > 100 ? 'slow' : 'well';
+  const isGone = [row, column].some((one) => roleOf(cluster, one)[0] === 'down');
+  const look = reach === null || reach === undefined ? (isGone ? 'down' : 'lost') : reach > 100 ? 'warning' : 'ok';
   const text = `${row.node} and ${column.node}: ${reachText(reach)}`;
   return (
     <td>

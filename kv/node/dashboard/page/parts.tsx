@@ -55,7 +55,7 @@ export function Unknown({ title }: { readonly title: string }): JSX.Element {
 export function NodeLink({ node }: { readonly node: string }): JSX.Element {
   const { short } = useSeen();
   return (
-    <a class="node" href={linkTo('wire', { node })} title={node}>
+    <a class="node" href={linkTo('metrics', { node })} title={node}>
       {short(node)}
     </a>
   );

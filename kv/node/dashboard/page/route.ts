@@ -10,7 +10,7 @@ export const VIEWS = [
   ['schedules', 'Schedules'],
   ['supervision', 'Supervision'],
   ['processes', 'Processes'],
-  ['wire', 'Metrics'],
+  ['metrics', 'Metrics'],
 ] as const;
 
 export type View = (typeof VIEWS)[number][0];

@@ -26,17 +26,17 @@ export function useSeen(): Seen {
   return useContext(SeenContext) as Seen;
 }
 
-export type Health = 'well' | 'soon' | 'broken' | 'none';
+export type Health = 'ok' | 'warning' | 'error' | 'none';
 
 /** The label for the role or state of a node, and the severity that selects its color. */
-export function roleOf({ status }: ClusterAnswer, { node, silent }: ObservedNode): readonly [string, Health] {
+export function roleOf({ status }: ClusterAnswer, { node, failure }: ObservedNode): readonly [string, Health] {
   // In Postgres and Redis mode, a node is listed because it has a lease. It may run without accepting connections.
-  if (status?.backend != null && silent !== 'late')
-    return silent === null ? ['running', 'well'] : ['not connected', 'none'];
+  if (status?.backend != null && failure !== 'timeout')
+    return failure === null ? ['running', 'ok'] : ['not connected', 'none'];
   const member = status?.configuration?.members.find(({ name }) => name === node);
-  if (member?.state === 'missing' || silent === 'gone') return ['down', 'broken'];
-  if (silent === 'late') return ['unresponsive', 'soon'];
-  if (member?.state === 'catching_up') return ['state transfer', 'soon'];
-  if (member?.state === 'failed') return ['disk failed', 'broken'];
-  return member === undefined ? ['non-voting', 'none'] : ['voter', 'well'];
+  if (member?.state === 'missing' || failure === 'disconnected') return ['down', 'error'];
+  if (failure === 'timeout') return ['unresponsive', 'warning'];
+  if (member?.state === 'catching_up') return ['state transfer', 'warning'];
+  if (member?.state === 'failed') return ['disk failed', 'error'];
+  return member === undefined ? ['non-voting', 'none'] : ['voter', 'ok'];
 }

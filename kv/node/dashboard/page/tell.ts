@@ -17,7 +17,7 @@ const SAME_MS = 10_000;
 /** The newest entry comes first. With `kind`, only events of that kind are returned. */
 export function tellAll(nodes: readonly ObservedNode[], most: number, kind?: Happening['kind']): readonly Told[] {
   const all = nodes
-    .flatMap(({ node, figures }) => (figures?.happened ?? []).map((one): Told => ({ ...one, node, times: 1 })))
+    .flatMap(({ node, report }) => (report?.events ?? []).map((one): Told => ({ ...one, node, times: 1 })))
     .sort((a, b) => b.atMs - a.atMs)
     .filter((one, _i, every) => (kind === undefined ? !isRedundant(one, every) : one.kind === kind));
   const groups: [Told, ...Told[]][] = [];
@@ -41,7 +41,7 @@ const AFTER_MS = 1000;
 
 /** The start of a stall is redundant after its end, and a supervisor's report of an exit beside the crash report. */
 function isRedundant({ kind, node, subject, atMs, text, durationMs }: Told, all: readonly Told[]): boolean {
-  if (kind === 'slow' && durationMs === null)
+  if (kind === 'stall' && durationMs === null)
     return all.some(
       (one) => one.node === node && one.subject === subject && one.durationMs !== null && one.atMs >= atMs,
     );
@@ -55,12 +55,12 @@ function isRedundant({ kind, node, subject, atMs, text, durationMs }: Told, all:
 }
 
 /** Several nodes report the same occurrence of these events, so only the reports of one node are counted. */
-const isOfAll = ({ kind }: Told): boolean => kind === 'up' || kind === 'down' || kind === 'said';
+const isOfAll = ({ kind }: Told): boolean => kind === 'up' || kind === 'down' || kind === 'log';
 
 function isSame(one: Told, other: Told): boolean {
   if (one.kind !== other.kind || one.subject !== other.subject || one.child !== other.child) return false;
   if ((one.durationMs === null) !== (other.durationMs === null)) return false;
-  if (one.kind === 'slow') return one.node === other.node || Math.abs(one.atMs - other.atMs) < SAME_MS;
+  if (one.kind === 'stall') return one.node === other.node || Math.abs(one.atMs - other.atMs) < SAME_MS;
   if (one.kind !== 'up' && one.kind !== 'down' && one.text !== other.text) return false;
   return !isOfAll(one) || Math.abs(one.atMs - other.atMs) < SAME_MS;
 }

@@ -89,7 +89,9 @@ test('the dashboard samples a large set of actors, finds the others by key, and 
     assert.equal((host?.children.length ?? 0) + (host?.more ?? 0), keys.length);
     assert.match(host?.children[0]?.name ?? '', /^note\("key-\d+\."\)$/);
     const all = await ask<ProcessesAnswer>('processes?by=memory');
-    assert.ok(all.shown.some(({ name, runs, alike }) => name === null && runs === 'Note' && alike === keys.length));
+    assert.ok(
+      all.shown.some(({ name, runs, groupSize }) => name === null && runs === 'Note' && groupSize === keys.length),
+    );
     const [found] = (await ask<ProcessesAnswer>('processes?find=key-7.')).shown;
     assert.deepEqual([found?.name, found?.runs], ['note("key-7.")', 'Note']);
   }));

@@ -27,9 +27,9 @@ function losing(subject: string, atMs: number): ObservedNode {
   const down = { kind: 'down', subject, atMs } as Happening;
   return {
     node: 'n1@h',
-    silent: null,
-    heardAtMs: 0,
-    figures: { happened: [down] } as unknown as ObservedNode['figures'],
+    failure: null,
+    reportedAtMs: 0,
+    report: { events: [down] } as unknown as ObservedNode['report'],
   };
 }
 
@@ -40,7 +40,7 @@ test('a healthy cluster gets no advice', () => {
 
 test('a missing voter is reported with its downtime and the remaining fault tolerance', () => {
   const [one, ...more] = adviceFor(status(['voting', 'voting', 'missing']), [losing('n3@h', 1000)], 253_000);
-  assert.deepEqual([one?.code, one?.level, one?.command, more], ['members_missing', 'soon', null, []]);
+  assert.deepEqual([one?.code, one?.level, one?.command, more], ['members_missing', 'warning', null, []]);
   assert.match(one?.title ?? '', /n3@h.*4 min/);
   assert.match(one?.text ?? '', /One more failure/);
   const [ofFive] = adviceFor(status(['voting', 'voting', 'voting', 'voting', 'missing']), [], 0);
@@ -55,12 +55,12 @@ test('a non-voting node is suggested as the replacement', () => {
 test('without a quorum only the condition is reported', () => {
   const conditions = [{ code: 'no_quorum', text: 'No quorum. Start n2@127.0.0.1. Or wait.' }];
   assert.deepEqual(adviceFor(status(['voting', 'missing', 'missing'], { conditions }), [], 0), [
-    { code: 'no_quorum', level: 'broken', title: 'No quorum.', text: 'Start n2@127.0.0.1. Or wait.', command: null },
+    { code: 'no_quorum', level: 'error', title: 'No quorum.', text: 'Start n2@127.0.0.1. Or wait.', command: null },
   ]);
 });
 
 test('the code of a condition decides whether it needs an operator', () => {
   const conditions = ['catching_up', 'step_pending', 'peer_unreachable'].map((code) => ({ code, text: 'The same.' }));
   const levels = adviceFor(status(['voting', 'voting', 'voting'], { conditions }), [], 0).map(({ level }) => level);
-  assert.deepEqual(levels, ['note', 'note', 'soon']);
+  assert.deepEqual(levels, ['info', 'info', 'warning']);
 });

@@ -17,7 +17,7 @@ const ALONE = { clusterSize: 1 };
 const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
 
 async function figuresOf({ node }: Quorate): Promise<NodeFigures> {
-  const heard = await new Collector(node.scheduler, () => node.name).ask<NodeFigures>(node.name, { kind: 'figures' });
+  const heard = await new Collector(node.scheduler, () => node.name).ask<NodeFigures>(node.name, { kind: 'report' });
   assert.ok(heard.ok);
   return heard.value;
 }
@@ -31,7 +31,7 @@ test('a node without a quorum reports that to the dashboard', () =>
     const advice = adviceFor((await figuresOf(first)).status, [], 0);
     assert.deepEqual(
       advice.map(({ code, level }) => [code, level]),
-      [['no_quorum', 'broken']],
+      [['no_quorum', 'error']],
     );
   }));
 

@@ -17,19 +17,19 @@ export const VIEWS: readonly Shown[] = [
   { view: 'schedules', title: 'Schedules', shows: ['charge cards', 'every day at 06:00 Europe/Berlin'] },
   { view: 'supervision', title: 'Supervision', shows: ['billing', 'and 57 more'] },
   { view: 'processes', title: 'Processes', shows: ['Ledger', 'similar'] },
-  { view: 'wire', title: 'Metrics', shows: ['Event loop utilization', 'Connections'] },
+  { view: 'metrics', title: 'Metrics', shows: ['Event loop utilization', 'Connections'] },
 ];
 
 /** Scales a response up to the given numbers of voters and non-voting nodes, which are copies of the first node. */
 export function enlarged(answer: ClusterAnswer, members: number, nonVoters: number): ClusterAnswer {
   const [first] = answer.nodes;
   const { status } = answer;
-  if (first?.figures == null || status?.configuration == null) return answer;
-  const { figures } = first;
+  if (first?.report == null || status?.configuration == null) return answer;
+  const { report } = first;
   const names = Array.from({ length: members + nonVoters }, (_, i) =>
     i < members ? `payments-eu-central-${i + 1}@10.20.30.${i + 1}` : `web-frontend-7d9f8c6b5-${i}@10.20.31.${i}`,
   );
-  const peersOf = (name: string): NonNullable<ObservedNode['figures']>['peers'] =>
+  const peersOf = (name: string): NonNullable<ObservedNode['report']>['peers'] =>
     names.filter((one) => one !== name).map((node, i) => ({ node, queuedBytes: 0, roundTripMs: 0.2 + (i % 9) / 10 }));
   const voters = names.slice(0, members).map((name) => ({ name, state: 'voting' }) as const);
   return {
@@ -44,6 +44,6 @@ export function enlarged(answer: ClusterAnswer, members: number, nonVoters: numb
       configuration: { quorum: Math.floor(members / 2) + 1, members: voters },
       buckets: status.buckets.map((bucket) => ({ ...bucket, nodes: names.slice(0, members) })),
     },
-    nodes: names.map((node) => ({ ...first, node, figures: { ...figures, node, peers: peersOf(node) } })),
+    nodes: names.map((node) => ({ ...first, node, report: { ...report, node, peers: peersOf(node) } })),
   };
 }

@@ -66,8 +66,8 @@ test('a quantile is interpolated between the bounds of the histogram', () => {
 function answer(nowAtMs: number, counts: number, busyMs: number): ClusterAnswer {
   const operations = [{ kind: 'put', count: counts, failed: 0, totalMs: 0, durations: [counts] }];
   const threads = [{ thread: 0, processes: 1, heapUsedBytes: 5, busyMs, loopDelayMs: 1 }];
-  const figures = { nowAtMs, threads, peers: [], buckets: [{ bucket: 'b', operations }] } as unknown as NodeFigures;
-  const nodes = [{ node: 'n1', figures, silent: null, heardAtMs: nowAtMs }];
+  const report = { nowAtMs, threads, peers: [], buckets: [{ bucket: 'b', operations }] } as unknown as NodeFigures;
+  const nodes = [{ node: 'n1', report, failure: null, reportedAtMs: nowAtMs }];
   return { nowAtMs, nodes, boundsMs: [1] } as unknown as ClusterAnswer;
 }
 
@@ -90,12 +90,12 @@ test('rates are computed from counters, and a restart of a node does not make th
 });
 
 function line(kind: Happening['kind'], subject: string, atMs: number, text = ''): Happening {
-  const blank = { isBad: true, stack: [], supervisor: null, child: null, durationMs: null };
+  const blank = { isError: true, stack: [], supervisor: null, child: null, durationMs: null };
   return { ...blank, kind, subject, atMs, text, number: atMs };
 }
 
-const node = (name: string, ...happened: Happening[]): ObservedNode =>
-  ({ node: name, figures: { happened }, silent: null, heardAtMs: 0 }) as unknown as ObservedNode;
+const node = (name: string, ...events: Happening[]): ObservedNode =>
+  ({ node: name, report: { events }, failure: null, reportedAtMs: 0 }) as unknown as ObservedNode;
 
 test('a node loss that two nodes report is one event, and so are the repeated crashes of a process', () => {
   const crashes = [1, 2, 3].map((i) => line('crash', 'mailer', i * 60_000, 'refused'));
@@ -122,7 +122,7 @@ test('a node loss that two nodes report is one event, and so are the repeated cr
 });
 
 test('a summary of stalls shows the worst one, and a stall in progress is listed separately', () => {
-  const begin = (atMs: number): Happening => line('slow', 'thread 0', atMs);
+  const begin = (atMs: number): Happening => line('stall', 'thread 0', atMs);
   const stall = (atMs: number, durationMs: number): Happening[] => [
     begin(atMs),
     { ...begin(atMs + durationMs), durationMs },

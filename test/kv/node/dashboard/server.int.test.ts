@@ -50,24 +50,24 @@ test('the dashboard reports all nodes, and marks a node that is down', () =>
   withPage(async ([, , third], ask) => {
     const before = await ask<ClusterAnswer>('cluster?from=n2@127.0.0.1');
     assert.deepEqual(
-      before.nodes.map(({ node, silent }) => [node, silent]),
+      before.nodes.map(({ node, failure }) => [node, failure]),
       [1, 2, 3].map((i) => [`n${i}@127.0.0.1`, null]),
     );
     assert.deepEqual([before.seenFrom, before.status?.hasQuorum, before.advice], ['n2@127.0.0.1', true, []]);
-    for (const { node, figures } of before.nodes) {
+    for (const { node, report } of before.nodes) {
       assert.deepEqual(
-        figures?.peers.map((peer) => peer.node).toSorted(),
+        report?.peers.map((peer) => peer.node).toSorted(),
         before.nodes.map((one) => one.node).filter((one) => one !== node),
       );
-      assert.ok((figures?.threads[0]?.processes ?? 0) > 5);
+      assert.ok((report?.threads[0]?.processes ?? 0) > 5);
     }
     await third?.node.stop();
     let after = before;
     await eventually(async () => (after = await ask<ClusterAnswer>('cluster')).advice.length > 0);
-    assert.deepEqual(after.nodes.at(-1)?.silent, 'gone');
+    assert.deepEqual(after.nodes.at(-1)?.failure, 'disconnected');
     assert.equal(after.advice[0]?.code, 'members_missing');
-    const happened = after.nodes[0]?.figures?.happened ?? [];
-    assert.ok(happened.some(({ kind, subject }) => kind === 'down' && subject === 'n3@127.0.0.1'));
+    const events = after.nodes[0]?.report?.events ?? [];
+    assert.ok(events.some(({ kind, subject }) => kind === 'down' && subject === 'n3@127.0.0.1'));
   }));
 
 test('long keys are listed in a few bytes each', () =>
@@ -90,7 +90,9 @@ test('the dashboard lists keys with their lifetimes and replicas, locks, electio
     assert.deepEqual([all.total, all.shown.length], [211, 200]);
     const key = await ask<KeyAnswer>(`key?id=${found.shown[0]?.id}`);
     assert.deepEqual([key.value, key.until], ['{ apples: 2 }', [{ kind: 'node', what: 'n1@127.0.0.1' }]]);
-    assert.ok(key.members.length === 3 && key.members.every(({ holds }) => holds === 'chosen' || holds === 'accepted'));
+    assert.ok(
+      key.members.length === 3 && key.members.every(({ state }) => state === 'committed' || state === 'accepted'),
+    );
 
     let release: () => void = () => undefined;
     const held = node.run(() => withLock('invoices', () => new Promise<void>((resolve) => (release = resolve))));
@@ -104,7 +106,7 @@ test('the dashboard lists keys with their lifetimes and replicas, locks, electio
     let work: WorkAnswer | null = null;
     await eventually(async () => {
       work = await ask<WorkAnswer>('work');
-      return work.waiting === 1 && work.schedules.total === 1 && work.leaders.shown[0]?.says != null;
+      return work.waiting === 1 && work.schedules.total === 1 && work.leaders.shown[0]?.value != null;
     });
     const { locks, leaders, schedules } = work as unknown as WorkAnswer;
     assert.deepEqual(
@@ -113,7 +115,7 @@ test('the dashboard lists keys with their lifetimes and replicas, locks, electio
     );
     assert.ok(Number.isSafeInteger(locks.shown[0]?.holders[0]?.token));
     assert.deepEqual(
-      [locks.total, leaders.shown[0]?.name, leaders.shown[0]?.says],
+      [locks.total, leaders.shown[0]?.name, leaders.shown[0]?.value],
       [1, 'dispatcher', '{ url: "http://a" }'],
     );
     assert.deepEqual([schedules.shown[0]?.name, schedules.shown[0]?.when], ['report', '0 6 * * *']);
@@ -151,11 +153,11 @@ test('the dashboard shows supervision trees, crashes, processes by memory and th
     await node.run((self) => GenServer.cast(child?.pid as Pid, 'send', { self }));
     await eventually(async () => (await mailer()) !== before);
     const { nodes } = await ask<ClusterAnswer>('cluster');
-    const happened = nodes[1]?.figures?.happened ?? [];
-    const crash = happened.find(({ kind }) => kind === 'crash');
+    const events = nodes[1]?.report?.events ?? [];
+    const crash = events.find(({ kind }) => kind === 'crash');
     assert.deepEqual([crash?.subject, crash?.text], ['Mailer', 'refused by the host']);
     assert.match(crash?.stack[0] ?? '', /handleCast/);
-    assert.ok(happened.some(({ kind, child: id }) => kind === 'child' && id === 'mailer'));
+    assert.ok(events.some(({ kind, child: id }) => kind === 'child' && id === 'mailer'));
     const found = await ask<ProcessesAnswer>('processes?by=memory&find=mailer');
     assert.deepEqual([found.total, found.shown[0]?.node], [1, 'n2@127.0.0.1']);
     const one = await ask<{ state: string } | null>(`process?node=n2@127.0.0.1&id=${found.shown[0]?.id}`);
@@ -256,7 +258,7 @@ test('the reporter answers valid queries from other nodes and refuses anything e
     const stranger = await cluster.stranger('s@127.0.0.1');
     const ask = (question: unknown): Promise<unknown> =>
       stranger.run((self) => callServer(self, tuple2(OBSERVER, nameAtom(cluster.name(1))), question));
-    assert.equal(((await ask({ kind: 'figures' })) as { node: string }).node, cluster.name(1));
+    assert.equal(((await ask({ kind: 'report' })) as { node: string }).node, cluster.name(1));
     const long = { kind: 'processes', by: 'memory', find: 'x'.repeat(10_000) };
     for (const question of [{ kind: 'stop' }, { kind: 'process' }, long, 5])
       assert.equal(String(await ask(question)), String(tuple2(nameAtom('error'), nameAtom('badarg'))));

@@ -71,8 +71,8 @@ async function openShop(number: number): Promise<void> {
   await quorate.ready();
   await startTree();
   startSchedules();
-  const says = { url: `http://10.0.0.${number}:8080`, since: 'the last deploy' };
-  leader.campaign('dispatcher', says).catch(() => undefined);
+  const value = { url: `http://10.0.0.${number}:8080`, since: 'the last deploy' };
+  leader.campaign('dispatcher', value).catch(() => undefined);
   void holdOn('invoices');
   const rooms = ['lobby', 'kitchen', 'roof'].map((room) => Paxtor.name(`room/${room}`, Room.childSpec(room)));
   if (number === 1) {

@@ -17,7 +17,7 @@ test('it shows the nodes that run, not itself, until it is interrupted; a port t
   const read = async <T>(path: string): Promise<T> => (await (await fetch(`${url}data/${path}`)).json()) as T;
   const { nodes, seenFrom, status } = await read<ClusterAnswer>('cluster');
   assert.deepEqual(
-    [nodes.map((one) => [one.node, one.silent]), seenFrom, status?.hasQuorum],
+    [nodes.map((one) => [one.node, one.failure]), seenFrom, status?.hasQuorum],
     [[['n1@127.0.0.1', null]], 'n1@127.0.0.1', true],
   );
   assert.deepEqual(await read<KeysAnswer>('keys'), { bucket: 'PaxosKV', problem: null, total: 0, shown: [] });

@@ -17,11 +17,11 @@ export function ClusterView(): JSX.Element {
   return (
     <>
       {cluster.advice
-        .filter(({ level }) => level !== 'note')
+        .filter(({ level }) => level !== 'info')
         .map((advice) => (
           <Need key={advice.title} advice={advice} />
         ))}
-      <Notes notes={cluster.advice.filter(({ level }) => level === 'note')} />
+      <Notes notes={cluster.advice.filter(({ level }) => level === 'info')} />
       <Card title="Connections" note="round-trip time" wide={7} isEven>
         <ReachMap />
       </Card>
@@ -36,10 +36,10 @@ export function ClusterView(): JSX.Element {
 
 function Need({ advice: { level, title, text, command } }: { readonly advice: Advice }): JSX.Element {
   const { shortAll } = useSeen();
-  const health = level === 'broken' ? 'broken' : 'soon';
+  const health = level === 'error' ? 'error' : 'warning';
   return (
-    <section class={`card need c12 ${health}`} role={level === 'broken' ? 'alert' : 'status'}>
-      <Pill health={health}>{level === 'broken' ? 'unavailable' : 'warning'}</Pill>
+    <section class={`card alert c12 ${health}`} role={level === 'error' ? 'alert' : 'status'}>
+      <Pill health={health}>{level === 'error' ? 'unavailable' : 'warning'}</Pill>
       <div>
         <p>
           <b>{shortAll(title)}</b>
@@ -75,7 +75,7 @@ function Notes({ notes }: { readonly notes: readonly Advice[] }): JSX.Element | 
   const { shortAll } = useSeen();
   if (notes.length === 0) return null;
   return (
-    <section class="card need c12" role="status">
+    <section class="card alert c12" role="status">
       <Pill health="none">in progress</Pill>
       <div>
         {notes.map(({ title, text }) => (
@@ -110,13 +110,13 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
           <span class="soft"> ({one.text.replaceAll('_', ' ')})</span>
         </span>
       );
-    case 'said':
+    case 'log':
       return (
-        <span class={`said ${one.isBad ? 'bad' : 'soft'}`} title={one.text}>
+        <span class={`clamp ${one.isError ? 'bad' : 'soft'}`} title={one.text}>
           {shortAll(one.text)} {often}
         </span>
       );
-    case 'slow':
+    case 'stall':
       return (
         <span class="soft">
           {one.subject} of <NodeLink node={one.node} /> {one.text}
@@ -126,7 +126,7 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
     default:
       return (
         <span>
-          <a href={linkTo('supervision', { node: one.node })} class={one.isBad ? 'bad' : ''}>
+          <a href={linkTo('supervision', { node: one.node })} class={one.isError ? 'bad' : ''}>
             {one.child ?? one.subject}
           </a>{' '}
           {one.kind === 'crash' ? 'crashed' : ''} <span class="mono">{one.text}</span>
@@ -155,14 +155,14 @@ function Tiles(): JSX.Element {
         figure={operations === null ? '–' : count(operations)}
         unit="operations/s"
         values={all(total)}
-        view="wire"
+        view="metrics"
       />
       <Tile
         label="p99 latency"
         figure={last?.slowestMs == null ? '–' : millis(last.slowestMs)}
         unit={last?.halfMs == null ? 'no operations' : `p50 ${millis(last.halfMs)}`}
         values={all((one) => one.slowestMs)}
-        view="wire"
+        view="metrics"
       />
       <Tile
         label="Lock waiters"
@@ -178,7 +178,7 @@ function Tiles(): JSX.Element {
         figure={last === undefined ? '–' : millis(delay(last))}
         unit="slowest thread"
         values={all(delay)}
-        view="wire"
+        view="metrics"
       />
     </section>
   );
@@ -199,7 +199,7 @@ interface TileProps {
   readonly figure: string;
   readonly unit: string;
   readonly values: readonly (number | null)[];
-  readonly view: 'wire' | 'locks';
+  readonly view: 'metrics' | 'locks';
 }
 
 function Tile({ label, figure, unit, values, view }: TileProps): JSX.Element {
@@ -219,7 +219,7 @@ function Nodes(): JSX.Element {
   const { cluster, moments } = useSeen();
   const busy = moments.at(-1)?.busy ?? {};
   const sum = (node: ObservedNode, of: 'processes' | 'heapUsedBytes'): number =>
-    node.figures?.threads.reduce((all, thread) => all + thread[of], 0) ?? 0;
+    node.report?.threads.reduce((all, thread) => all + thread[of], 0) ?? 0;
   return (
     <Card title="Nodes" note={`${cluster.nodes.length}`}>
       <Table
@@ -231,7 +231,7 @@ function Nodes(): JSX.Element {
           {
             title: 'Uptime',
             look: 'wide',
-            cell: ({ figures }) => (figures === null ? '' : duration(figures.nowAtMs - figures.startedAtMs)),
+            cell: ({ report }) => (report === null ? '' : duration(report.nowAtMs - report.startedAtMs)),
           },
           {
             title: 'Utilization',
@@ -241,14 +241,14 @@ function Nodes(): JSX.Element {
           {
             title: 'Heap',
             look: 'right',
-            cell: (node) => (node.figures === null ? '–' : bytes(sum(node, 'heapUsedBytes'))),
+            cell: (node) => (node.report === null ? '–' : bytes(sum(node, 'heapUsedBytes'))),
           },
           {
             title: 'Processes',
             look: 'right wide',
-            cell: (node) => (node.figures === null ? '–' : count(sum(node, 'processes'))),
+            cell: (node) => (node.report === null ? '–' : count(sum(node, 'processes'))),
           },
-          { title: 'Node.js', look: 'wide soft', cell: ({ figures }) => figures?.program.node ?? '' },
+          { title: 'Node.js', look: 'wide soft', cell: ({ report }) => report?.osProcess.node ?? '' },
         ]}
       />
     </Card>
@@ -258,6 +258,6 @@ function Nodes(): JSX.Element {
 export function Role({ node }: { readonly node: ObservedNode }): JSX.Element {
   const { cluster } = useSeen();
   const [role, health] = roleOf(cluster, node);
-  if (node.silent === 'stranger') return <span class="soft">sends no dashboard data</span>;
+  if (node.failure === 'no_reporter') return <span class="soft">sends no dashboard data</span>;
   return health === 'none' ? <span class="soft">{role}</span> : <Pill health={health}>{role}</Pill>;
 }

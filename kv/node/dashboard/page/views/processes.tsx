@@ -29,7 +29,7 @@ export function ProcessesView(): JSX.Element {
     </span>
   );
   const open = (one: ObservedProcess): string =>
-    one.alike > 1
+    one.groupSize > 1
       ? linkTo('processes', { by, find: one.runs })
       : linkTo('processes', { ...chosen, node: one.node, process: one.id });
   return (
@@ -46,8 +46,8 @@ export function ProcessesView(): JSX.Element {
         }
       >
         {problem !== null && <p class="bad">{problem}</p>}
-        {value !== null && value.silent.length > 0 && (
-          <p class="soft">No response from {value.silent.map(short).join(', ')}.</p>
+        {value !== null && value.unresponsive.length > 0 && (
+          <p class="soft">No response from {value.unresponsive.map(short).join(', ')}.</p>
         )}
         {value?.shown.length === 0 && <Empty>No process matches “{chosen['find']}”.</Empty>}
         {value !== null && value.shown.length > 0 && (
@@ -62,7 +62,7 @@ export function ProcessesView(): JSX.Element {
                 cell: (one) => (
                   <>
                     <a href={open(one)}>{one.name ?? one.runs}</a>
-                    {one.alike > 1 && <span class="soft"> {count(one.alike)} similar</span>}
+                    {one.groupSize > 1 && <span class="soft"> {count(one.groupSize)} similar</span>}
                   </>
                 ),
               },

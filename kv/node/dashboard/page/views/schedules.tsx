@@ -105,7 +105,7 @@ function LastRun({ schedule: { past, running, due }, nowAtMs }: ScheduleProps): 
       {running.length === 0 && last === undefined && <span class="soft">has not run yet</span>}
       {due.length > 0 && running.length > 0 && <div class="soft">{due.length} queued</div>}
       {last?.error != null && (
-        <span class="bad mono error" title={last.error}>
+        <span class="bad mono clamp" title={last.error}>
           {last.error}
         </span>
       )}
@@ -114,7 +114,7 @@ function LastRun({ schedule: { past, running, due }, nowAtMs }: ScheduleProps): 
 }
 
 function Next({ schedule: { isPaused, nextAtMs }, nowAtMs }: ScheduleProps): JSX.Element {
-  if (isPaused) return <Pill health="soon">paused</Pill>;
+  if (isPaused) return <Pill health="warning">paused</Pill>;
   if (nextAtMs === null) return <span class="soft">no further runs</span>;
   return (
     <>

@@ -87,7 +87,7 @@ function Leaders({ work: { leaders, nowAtMs } }: { readonly work: WorkAnswer }):
             { title: 'Election', look: 'name', cell: ({ name }) => name },
             { title: 'Leader', cell: ({ holders }) => <Holders holders={holders} /> },
             { title: 'Leader for', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-            { title: 'Value', look: 'mono long', cell: ({ says }) => says ?? <span class="soft">–</span> },
+            { title: 'Value', look: 'mono long', cell: ({ value }) => value ?? <span class="soft">–</span> },
             {
               title: 'Fencing token',
               look: 'wide',

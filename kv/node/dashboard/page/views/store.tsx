@@ -30,10 +30,10 @@ export function StoreView(): JSX.Element {
 function Buckets({ status, chosen }: { readonly status: StoreStatus | null; readonly chosen: string }): JSX.Element {
   const { cluster } = useSeen();
   const rows = (status?.buckets ?? []).filter(({ bucket }) => bucket !== LOCK_BUCKET);
-  const figures = (bucket: string): readonly { readonly keys: number; readonly tombstones: number }[] =>
-    cluster.nodes.flatMap(({ figures: own }) => own?.buckets.filter((one) => one.bucket === bucket) ?? []);
+  const report = (bucket: string): readonly { readonly keys: number; readonly tombstones: number }[] =>
+    cluster.nodes.flatMap(({ report: own }) => own?.buckets.filter((one) => one.bucket === bucket) ?? []);
   const most = (bucket: string, of: 'keys' | 'tombstones'): string =>
-    status?.backend == null ? count(Math.max(0, ...figures(bucket).map((one) => one[of]))) : '–';
+    status?.backend == null ? count(Math.max(0, ...report(bucket).map((one) => one[of]))) : '–';
   return (
     <Card title="Buckets" note={`${rows.length}`}>
       {rows.length === 0 && <Empty>No bucket is running.</Empty>}
@@ -138,10 +138,10 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
       )}
       {key.members.length > 0 && <h3>Replicas</h3>}
       <ul class="held">
-        {key.members.map(({ node, holds }) => (
+        {key.members.map(({ node, state }) => (
           <li key={node}>
             <NodeLink node={node} />
-            <span class={HELD[holds][0]}>{HELD[holds][1]}</span>
+            <span class={HELD[state][0]}>{HELD[state][1]}</span>
           </li>
         ))}
       </ul>
@@ -150,11 +150,11 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
   );
 }
 
-const HELD: Readonly<Record<KeyAnswer['members'][number]['holds'], readonly [look: string, text: string]>> = {
-  chosen: ['', 'committed'],
+const HELD: Readonly<Record<KeyAnswer['members'][number]['state'], readonly [look: string, text: string]>> = {
+  committed: ['', 'committed'],
   accepted: ['', 'accepted'],
-  nothing: ['soft', 'no value'],
-  silent: ['bad', 'no response'],
+  nil: ['soft', 'no value'],
+  unknown: ['bad', 'no response'],
 };
 
 function Lifetimes({ until }: { readonly until: KeyAnswer['until'] }): JSX.Element {

@@ -51,7 +51,7 @@ export function SupervisionView(): JSX.Element {
             trees={trees}
             isAll={isAll}
             isOpen={nodes.length <= OPEN_MAX || node === cluster.seenFrom || hasEnds(node)}
-            happened={happenedOn(cluster.nodes, node)}
+            events={happenedOn(cluster.nodes, node)}
           />
         ))}
       </Card>
@@ -61,17 +61,17 @@ export function SupervisionView(): JSX.Element {
 }
 
 const happenedOn = (nodes: readonly ObservedNode[], name: string): readonly Happening[] =>
-  nodes.find(({ node }) => node === name)?.figures?.happened ?? [];
+  nodes.find(({ node }) => node === name)?.report?.events ?? [];
 
 interface NodeTreesProps {
   readonly node: string;
   readonly trees: readonly Branch[] | null;
   readonly isAll: boolean;
   readonly isOpen: boolean;
-  readonly happened: readonly Happening[];
+  readonly events: readonly Happening[];
 }
 
-function NodeTrees({ node, trees, isAll, isOpen, happened }: NodeTreesProps): JSX.Element {
+function NodeTrees({ node, trees, isAll, isOpen, events }: NodeTreesProps): JSX.Element {
   const shown = (trees ?? []).filter((tree) => isAll || !isOfStore(tree));
   return (
     <details class="trees" open={isOpen}>
@@ -82,7 +82,7 @@ function NodeTrees({ node, trees, isAll, isOpen, happened }: NodeTreesProps): JS
       {trees !== null && shown.length === 0 && <p class="soft">The application has no supervisors on this node.</p>}
       {shown.map((tree) => (
         <ul class="tree" key={tree.id}>
-          <Twig branch={tree} happened={happened} supervisor={null} node={node} />
+          <Twig branch={tree} events={events} supervisor={null} node={node} />
         </ul>
       ))}
     </details>
@@ -106,22 +106,22 @@ const childrenText = (total: number): string => (total === 1 ? '1 child' : `${co
 
 interface TwigProps {
   readonly branch: Branch;
-  readonly happened: readonly Happening[];
+  readonly events: readonly Happening[];
   readonly supervisor: string | null;
   readonly node: string;
 }
 
-function Twig({ branch, happened, supervisor, node }: TwigProps): JSX.Element {
+function Twig({ branch, events, supervisor, node }: TwigProps): JSX.Element {
   const { cluster } = useSeen();
   const { id, pid, child, name, runs, kind, state, mailbox, children, more } = branch;
-  const ends = happened.filter((one) => one.kind === 'child' && one.supervisor === supervisor && one.child === child);
+  const ends = events.filter((one) => one.kind === 'child' && one.supervisor === supervisor && one.child === child);
   const last = supervisor === null ? undefined : ends.at(-1);
   const label = child ?? name ?? runs;
   const shown = shownOf(children);
   const left = children.length - shown.length + more;
   return (
     <li>
-      <span class="twig">
+      <span class="tree-row">
         {id === null ? <b>{label}</b> : <a href={linkTo('processes', { node, process: id })}>{label}</a>}
         {runs !== '' && runs !== label && <span class="soft"> {runs}</span>}
         {kind === 'supervisor' && <span class="soft"> {childrenText(children.length + more)}</span>}
@@ -137,7 +137,7 @@ function Twig({ branch, happened, supervisor, node }: TwigProps): JSX.Element {
       {(children.length > 0 || more > 0) && (
         <ul>
           {shown.map((one, i) => (
-            <Twig key={one.id ?? `${one.child} ${i}`} branch={one} happened={happened} supervisor={pid} node={node} />
+            <Twig key={one.id ?? `${one.child} ${i}`} branch={one} events={events} supervisor={pid} node={node} />
           ))}
           {left > 0 && (
             <li>

@@ -14,17 +14,15 @@ export function WireView(): JSX.Element {
   const { cluster, chosen, moments, short } = useSeen();
   const node = chosen['node'];
   const nodes = cluster.nodes.filter((one) => node === undefined || one.node === node);
-  const threads = nodes.flatMap(({ node: name, figures }) =>
-    (figures?.threads ?? []).map((one) => ({ ...one, node: name })),
+  const threads = nodes.flatMap(({ node: name, report }) =>
+    (report?.threads ?? []).map((one) => ({ ...one, node: name })),
   );
-  const peers = nodes.flatMap(({ node: name, figures }) =>
-    (figures?.peers ?? []).map((one) => ({ ...one, from: name })),
-  );
+  const peers = nodes.flatMap(({ node: name, report }) => (report?.peers ?? []).map((one) => ({ ...one, from: name })));
   return (
     <>
       {node !== undefined && (
         <p class="c12 narrowed">
-          Node <b>{short(node)}</b> <span class="soft">{node}</span> <a href={linkTo('wire')}>Show all nodes</a>
+          Node <b>{short(node)}</b> <span class="soft">{node}</span> <a href={linkTo('metrics')}>Show all nodes</a>
         </p>
       )}
       <Charts moments={moments} nodes={nodes} />
