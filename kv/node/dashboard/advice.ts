@@ -35,7 +35,7 @@ function aboutMissing(status: StoreStatus, nodes: readonly ObservedNode[], nowAt
   const risk =
     spare > 0
       ? `The cluster tolerates ${spare} more ${spare === 1 ? 'failure' : 'failures'}.`
-      : 'One more failure loses the quorum.';
+      : 'One more failure would make the store unavailable.';
   const [successor] = status.nonVoters;
   const text = `${risk} Start ${names}${successor === undefined ? '' : `, or give the vote to ${successor}`}.`;
   const command = successor === undefined ? null : `quorate replace ${missing[0]} ${successor}`;

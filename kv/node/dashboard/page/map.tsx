@@ -84,16 +84,22 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
       ))}
       {nonVoters.map((nonVoter, i) => {
         const x = (width * (i + 0.5)) / nonVoters.length;
-        const lost = members.filter(
-          (member) => nonVoter.failure === null && member.failure === null && reachOf(nonVoter, member) === null,
+        // Working connections would clutter the graph, unless there is only one voter, as in local mode.
+        const drawn = members.filter(
+          (member) =>
+            nonVoter.failure === null &&
+            member.failure === null &&
+            (members.length === 1 || reachOf(nonVoter, member) === null),
         );
         return (
           <g key={nonVoter.node}>
-            {lost.map((member) => (
-              <path
+            {drawn.map((member) => (
+              <Way
                 key={member.node}
-                class="edge lost"
-                d={lineOf({ x, y: 278 }, places[members.indexOf(member)] as Point)}
+                from={{ x, y: 278 }}
+                to={places[members.indexOf(member)] as Point}
+                reach={reachOf(nonVoter, member)}
+                isTold={nonVoters.length <= 5}
               />
             ))}
             <Dot node={nonVoter} at={{ x, y: 287 }} radius={9} />
@@ -155,11 +161,16 @@ function Dot({
   return (
     <a href={linkTo('metrics', { node: node.node })} aria-label={`${node.node}: ${role}`} class={`dot ${health}`}>
       <circle cx={at.x} cy={at.y} r={radius} />
-      <text class="name" x={at.x} y={isInside ? at.y + 5 : at.y + radius + 16} text-anchor="middle">
+      <text
+        class={isInside ? 'name' : 'name below'}
+        x={at.x}
+        y={isInside ? at.y + 5 : at.y + radius + 16}
+        text-anchor="middle"
+      >
         {name.length > 14 ? `${name.slice(0, 5)}…${name.slice(-8)}` : name}
       </text>
       {radius > 20 && (
-        <text x={at.x} y={at.y + radius + (isInside ? 17 : 31)} text-anchor="middle">
+        <text class="below" x={at.x} y={at.y + radius + (isInside ? 17 : 31)} text-anchor="middle">
           {role}
         </text>
       )}

@@ -93,7 +93,7 @@ const isToday = (atMs: number, nowMs: number): boolean =>
 
 function Line({ told: one }: { readonly told: Told }): JSX.Element {
   const { short, shortAll } = useSeen();
-  const often = one.times > 1 ? <span class="soft"> {one.times} times</span> : null;
+  const often = one.times > 1 ? <span class="soft"> ({one.times} times)</span> : null;
   switch (one.kind) {
     case 'up':
       return (
@@ -113,7 +113,7 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
     case 'log':
       return (
         <span class={`clamp ${one.isError ? 'bad' : 'soft'}`} title={one.text}>
-          {shortAll(one.text)} {often}
+          {short(one.node)}: {shortAll(one.text)} {often}
         </span>
       );
     case 'stall':
@@ -131,8 +131,7 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
           </a>{' '}
           {one.kind === 'crash' ? 'crashed' : ''} <span class="mono">{one.text}</span>
           <span class="soft">
-            {one.times > 1 ? ` ${one.times} times, most recently on ` : ' on '}
-            {short(one.node)}
+            {one.times > 1 ? ` (${one.times} times, most recently on ${short(one.node)})` : ` on ${short(one.node)}`}
           </span>
         </span>
       );
@@ -153,7 +152,7 @@ function Tiles(): JSX.Element {
       <Tile
         label="Throughput"
         figure={operations === null ? '–' : count(operations)}
-        unit="operations/s"
+        unit={last?.failedRate ? `operations/s, ${count(last.failedRate)} failed` : 'operations/s'}
         values={all(total)}
         view="metrics"
       />

@@ -170,7 +170,7 @@ function Past({ past }: { readonly past: readonly ObservedTick[] }): JSX.Element
 function Outcome({ tick, nowAtMs }: { readonly tick: ObservedTick; readonly nowAtMs: number }): JSX.Element {
   const look = tick.outcome === 'done' ? '' : tick.outcome === 'skipped' ? 'soft' : 'bad';
   return (
-    <span>
+    <div>
       <span class={look}>{tick.outcome}</span>
       {tick.node !== null && (
         <>
@@ -178,10 +178,9 @@ function Outcome({ tick, nowAtMs }: { readonly tick: ObservedTick; readonly nowA
           on <NodeLink node={tick.node} />
         </>
       )}
-      <span class="soft">
-        {' '}
+      <div class="soft">
         {duration(nowAtMs - tick.endedAtMs)} ago{tick.startedAtMs !== null && `, took ${millis(tookMs(tick))}`}
-      </span>
-    </span>
+      </div>
+    </div>
   );
 }

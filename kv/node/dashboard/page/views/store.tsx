@@ -44,7 +44,7 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
           chosen={rows.length > 1 ? chosen : undefined}
           columns={[
             { title: 'Name', look: 'name', cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a> },
-            { title: 'Stored on', cell: ({ nodes }) => status?.backend ?? <Nodes nodes={nodes} /> },
+            { title: 'Runs on', cell: ({ nodes }) => status?.backend ?? <Nodes nodes={nodes} /> },
             { title: 'Quorum', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
             { title: 'Keys', look: 'right', cell: ({ bucket }) => most(bucket, 'keys') },
             { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => most(bucket, 'tombstones') },

@@ -124,7 +124,7 @@ function Twig({ branch, events, supervisor, node }: TwigProps): JSX.Element {
       <span class="tree-row">
         {id === null ? <b>{label}</b> : <a href={linkTo('processes', { node, process: id })}>{label}</a>}
         {runs !== '' && runs !== label && <span class="soft"> {runs}</span>}
-        {kind === 'supervisor' && <span class="soft"> {childrenText(children.length + more)}</span>}
+        {kind === 'supervisor' && <span class="soft"> ({childrenText(children.length + more)})</span>}
         {mailbox > 0 && <span class="soft"> mailbox {count(mailbox)}</span>}
         {state !== 'running' && <span class={state === 'stopped' ? 'soft' : 'bad'}> {state}</span>}
         {last !== undefined && (
