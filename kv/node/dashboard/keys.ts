@@ -34,7 +34,7 @@ export async function observeKey(bucket: string, id: string): Promise<KeyAnswer>
   const key = keyOfId(id);
   const none = { ...unnamed, name: describeName(key) };
   const options = { bucket, timeoutMs: ANSWER_MS };
-  // This fails in Postgres and Redis mode, which have no voters. If the store is unavailable, the read reports that.
+  // Postgres and Redis mode have no replicas to list, so a failure is ignored. The read below reports an outage.
   const members = await PaxosKV.instanceStatus(key, options);
   const shown = [...(members.ok ? members.value : [])].map(([node, { kind }]) => ({ node, state: kind }));
   try {

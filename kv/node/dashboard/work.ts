@@ -1,5 +1,4 @@
 /** Reads the locks, singletons, leaders and schedules for the dashboard. */
-import { hasCode } from '../../../runtime/index.ts';
 import { describeValue } from '../../../runtime/internal.ts';
 import { cron } from '../../coordination/cron/cron.ts';
 import type { ScheduleStatus } from '../../coordination/cron/status.ts';
@@ -12,7 +11,6 @@ import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
 const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
 const ANSWER_MS = 2500;
-const NO_QUORUM = 'The store is unavailable. Until it is back, no lock is granted, and no singleton or job starts.';
 
 /** Returns the items whose name contains `find`. Must be called in a process. */
 export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {
@@ -40,7 +38,7 @@ export async function observeWork(nowAtMs: number, find: string): Promise<WorkAn
       schedules: listed(schedules.filter(({ name }) => fits(name)).map(observedSchedule), byName),
     };
   } catch (error) {
-    return { ...none, problem: hasCode(error, 'no_quorum') ? NO_QUORUM : (error as Error).message };
+    return { ...none, problem: (error as Error).message };
   }
 }
 

@@ -40,6 +40,9 @@ const WORK_MS = 1500;
 const COUNTS_MS = 5000;
 const OF_WORK: readonly View[] = ['cluster', 'locks', 'singletons', 'schedules'];
 
+const UNAVAILABLE_TEXT =
+  'The store is unavailable. Until it is back, no lock is granted, and no singleton or job starts.';
+
 function App(): JSX.Element {
   const route = useRoute();
   const { view, chosen } = route;
@@ -60,10 +63,15 @@ function App(): JSX.Element {
   const title = cluster === null ? 'quorate' : `${quorumText(cluster)} · quorate`;
   useEffect(() => void (document.title = title), [title]);
   if (cluster === null) return <p class="starting">{polled.problem ?? 'Loading …'}</p>;
-  const names = shortNames(cluster.nodes.map(({ node }) => node));
+  // Events also mention nodes that have left the cluster.
+  const lost = cluster.nodes.flatMap(({ report }) => report?.events.filter(({ kind }) => kind === 'down') ?? []);
+  const names = shortNames([
+    ...new Set([...cluster.nodes.map(({ node }) => node), ...lost.map(({ subject }) => subject)]),
+  ]);
   const short = (node: string): string => names.get(node) ?? node.split('@')[0] ?? node;
   const shortAll = (text: string): string => text.replaceAll(/[\w.-]+@[\w.:-]*\w/g, (node) => names.get(node) ?? node);
-  const workProblem = work.value?.problem ?? null;
+  const problem = work.value?.problem ?? null;
+  const workProblem = problem !== null && cluster.status?.hasQuorum === false ? UNAVAILABLE_TEXT : problem;
   const known = workProblem === null ? work.value : null;
   const seen: Seen = { cluster, work: known, workProblem, moments: history.moments, chosen, short, shortAll };
   const View = SHOWN[view];

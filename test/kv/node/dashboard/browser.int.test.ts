@@ -199,7 +199,7 @@ const MODES: Readonly<Record<string, Mode>> = {
     header: 'quorum, 2 of 2',
     async options(_t, directory) {
       const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
-      return ['a', 'b'].map((name) => ({ peers, cookie: 'secret', dataDir: join(directory, name) }));
+      return ['a', 'b'].map((name) => ({ peers, clusterSize: 2, cookie: 'secret', dataDir: join(directory, name) }));
     },
   },
   Postgres: {
@@ -228,7 +228,7 @@ for (const [name, mode] of Object.entries(MODES))
     const complaints = watch(context, url);
     const page = await context.newPage();
     await page.goto(url);
-    await page.locator('.top').getByText(mode.header).waitFor();
+    await page.locator('.top').getByText(mode.header, { exact: true }).waitFor();
     await page.getByRole('region', { name: 'Nodes' }).locator('tbody tr').nth(1).waitFor();
     for (const { view, shows } of VIEWS) {
       await page.evaluate(`location.hash = '${view}'`);

@@ -36,8 +36,8 @@ export function SchedulesView(): JSX.Element {
               chosen={opened?.name}
               columns={[
                 { title: 'Schedule', look: 'name', cell: (one) => <Name schedule={one} /> },
-                { title: 'Next run', look: 'long', cell: (one) => <Next schedule={one} nowAtMs={nowAtMs} /> },
-                { title: 'Recent runs', look: 'wide', cell: ({ past }) => <Past past={past} /> },
+                { title: 'Next run', cell: (one) => <Next schedule={one} nowAtMs={nowAtMs} /> },
+                { title: 'Recent runs', cell: ({ past }) => <Past past={past} /> },
                 { title: 'Last run', look: 'long last', cell: (one) => <LastRun schedule={one} nowAtMs={nowAtMs} /> },
                 { title: '', look: 'right', cell: ({ name }) => <Do action={{ kind: 'run', name }} label="Run now" /> },
               ]}
@@ -126,7 +126,7 @@ function Next({ schedule: { isPaused, nextAtMs }, nowAtMs }: ScheduleProps): JSX
 
 function Legend(): JSX.Element {
   return (
-    <ul class="legend soft wide" aria-label="Legend">
+    <ul class="legend soft" aria-label="Legend">
       <li>
         <i class="done" /> done
       </li>

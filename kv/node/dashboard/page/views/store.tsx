@@ -45,7 +45,7 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
           columns={[
             { title: 'Name', look: 'name', cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a> },
             { title: 'Runs on', cell: ({ nodes }) => status?.backend ?? <Nodes nodes={nodes} /> },
-            { title: 'Quorum', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
+            { title: 'Available', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
             { title: 'Keys', look: 'right', cell: ({ bucket }) => most(bucket, 'keys') },
             { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => most(bucket, 'tombstones') },
           ]}
