@@ -171,7 +171,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'wait',
     value: 'MS',
-    help: 'timeout for a quorum (default: 5000), a membership change (60000) or a lock (none)',
+    help: 'timeout for a quorum (5000), a change (60000) or a lock (none)',
     commands: ['node', 'resize', 'replace', 'lock'],
     check: whole(0, 3_600_000),
   },
