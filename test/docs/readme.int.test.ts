@@ -28,9 +28,10 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cl
 }).stdout;
 
 const NOT_CODE = ['mermaid', 'text'];
-/** sql-fencing.int.test.ts runs the SQL of the guide to locks. */
+/** These blocks have their own tests: sql-fencing.int.test.ts and elixir.int.test.ts. */
+const TESTED_ELSEWHERE = ['docs/guides/locks.md sql', 'docs/guides/erlang-elixir.md elixir'];
 const isChecked = (path: string, language: string): boolean =>
-  !NOT_CODE.includes(language) && !(path === 'docs/guides/locks.md' && language === 'sql');
+  !NOT_CODE.includes(language) && !TESTED_ELSEWHERE.includes(`${path} ${language}`);
 const blocks = pages.flatMap(({ path, text }) =>
   withSetup(findBlocks(text).filter(({ language }) => isChecked(path, language))).map((block) => ({
     path,
@@ -43,7 +44,7 @@ const blocks = pages.flatMap(({ path, text }) =>
  * node themselves are appended to the setup block, as the page tells the reader to do.
  */
 function withSetup(all: Block[]): Block[] {
-  const startsNode = ({ code }: Block): boolean => code.includes('startQuorate(');
+  const startsNode = ({ code }: Block): boolean => code.includes('quorate = await startQuorate(');
   const setup = all.find((block) => startsNode(block) && !block.code.includes('quorate.stop()') && !isForThree(block));
   const stop = '\nawait quorate.stop();\n';
   return all.map((block) => {
