@@ -2,6 +2,8 @@
  * Builds dist/package/, which is the published code. Each layer is bundled into one file, and all types into another.
  * `npm pack` runs this first. The repository itself runs from the compiler's output in dist/.
  *
+ * The bundles are not minified and keep their comments, so the package needs no source maps.
+ *
  * Threads load some modules of the library by URL. Each of those modules keeps a file at its original path, and
  * `import.meta.url` keeps the value that it has without bundling. When an application bundles the package into one
  * file, those paths no longer exist. The URLs then start with `quorate:`, and runtime/node/bundled.ts resolves them
@@ -57,7 +59,6 @@ const keepPlaces = (places: Set<string>): Plugin => ({
   name: 'modules keep their places',
   resolveId: (source, importer) =>
     importer !== undefined && source.endsWith('/bundled.js') ? { id: '#bundled', external: true } : null,
-  load: (id) => ({ code: readFileSync(id, 'utf8'), map: readFileSync(`${id}.map`, 'utf8') }),
   transform(code, id) {
     const named = [...code.matchAll(NAMED_OTHER)].map(([, path = '']) => resolve(dirname(id), path));
     if (NAMED_ITSELF.test(code)) named.push(id);
@@ -84,14 +85,6 @@ const keepPlaces = (places: Set<string>): Plugin => ({
     const place = placeOf(moduleId);
     if ([STANDS_ALONE, LOADER, IMPORTS].some((small) => small.test(place))) return null;
     throw new Error(`${place} has a dynamic import. Move it to runtime/imports.ts.`);
-  },
-  /** Drops the source maps of files that contain only re-exports. */
-  generateBundle(_options, files) {
-    for (const file of Object.values(files)) {
-      if (file.type !== 'chunk' || file.map === null || file.map.sources.length > 0) continue;
-      delete files[`${file.fileName}.map`];
-      file.code = file.code.replace(/\/\/# sourceMappingURL=.*\n/, '');
-    }
   },
 });
 
@@ -200,7 +193,7 @@ export async function bundlePackage(target: string): Promise<void> {
   const typed = ENTRIES.filter((entry) => entry !== 'kv/tools/cli/main');
   const fresh = `${target}.new`;
   rmSync(fresh, { recursive: true, force: true });
-  await write('.js', [...ENTRIES, ...FOR_BUNDLERS], keepPlaces(places), { dir: fresh, sourcemap: true });
+  await write('.js', [...ENTRIES, ...FOR_BUNDLERS], keepPlaces(places), { dir: fresh });
   await writeBundled(
     fresh,
     [...places].sort().filter((place) => !ENTRIES.includes(place.slice(0, -'.js'.length))),
