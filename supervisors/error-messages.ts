@@ -76,7 +76,7 @@ export const OTP_ERRORS = {
   ],
   agent_not_registered: [
     'notsup',
-    'Agent: another node asked for <exported> of <module>, which is not registered on this node.',
+    "Agent: <exported> of <module> is not registered on the agent's node, so another node cannot call it. Add it to the option modules of that node.",
   ],
 
   // Supervisors and applications

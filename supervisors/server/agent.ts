@@ -10,7 +10,7 @@
  * Functions may be async; while one is awaited the agent does nothing else. What they return is copied to the caller. A
  * function that throws, or whose result cannot be sent, ends the agent. An agent on another thread or node cannot be
  * handed a function: there use `{ module, exported, args }`, called with the state first. On another node it must be
- * registered, in `modules` of `LocalNode.start`; any other ends the agent with `notsup`, unloaded.
+ * registered, in `modules` of `LocalNode.start`; any other is refused with `notsup`, and is not loaded.
  *
  * Source: Elixir 1.14, Agent.
  */
@@ -56,6 +56,8 @@ const UPDATE: Atom = nameAtom('update');
 const GET_AND_UPDATE: Atom = nameAtom('get_and_update');
 /** The answer to a function that stayed behind: who asks by a name may not know that the agent is elsewhere. */
 const ELSEWHERE: Atom = nameAtom('$agent_elsewhere');
+/** The reply to a request from another node that names a function which is not registered on this node. */
+const NOT_REGISTERED: Atom = nameAtom('$agent_not_registered');
 
 type AnyFunction = (state: unknown) => unknown;
 
@@ -68,24 +70,29 @@ class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, un
     if (!isTagged(request, GET, 2) && !isTagged(request, UPDATE, 2) && !isTagged(request, GET_AND_UPDATE, 2)) {
       throw invalidType('Agent', 'request', 'get, update or get_and_update', request);
     }
-    if (stayedBehind(request[1])) return Next.reply(ELSEWHERE, state);
-    const result = applyTo(this.self, request[1], state);
+    const fn = resolveFunction(this.self, request[1]);
+    if (typeof fn !== 'function') return Next.reply(fn, state);
+    const result = fn(state);
     const finish = (value: unknown): CallResult<unknown, unknown> => replyOf(request[0], value, state);
     return isThenable(result) ? Promise.resolve(result).then(finish) : finish(result);
   }
 
   override handleCast(message: unknown, state: unknown): MaybePromise<CastResult<unknown>> {
-    if (stayedBehind(message)) {
-      this.self.spawn(refuseFunction); // nobody waits for an answer: this crash is in the log
+    const fn = resolveFunction(this.self, message);
+    if (typeof fn !== 'function') {
+      // A cast has no reply, so a separate process crashes to put the error in the log.
+      this.self.spawn(() => throwIfRefused(fn, message));
       return Next.noreply(state);
     }
-    const result = applyTo(this.self, message, state);
+    const result = fn(state);
     return isThenable(result) ? Promise.resolve(result).then((value) => Next.noreply(value)) : Next.noreply(result);
   }
 }
 
-function stayedBehind(sent: unknown): boolean {
-  return (sent instanceof NodeLocal ? sent.value : sent) === undefined;
+function throwIfRefused(reply: unknown, fn: unknown): void {
+  if (reply === ELSEWHERE) refuseFunction();
+  if (reply === NOT_REGISTERED && isModuleStart(fn))
+    throw otpError('agent_not_registered', { module: fn.module, exported: fn.exported });
 }
 
 function refuseFunction(): never {
@@ -108,16 +115,20 @@ function replyOf(what: unknown, value: unknown, state: unknown): CallResult<unkn
   throw invalidType('Agent.getAndUpdate', "the function's return value", '[result, state]', value);
 }
 
-/** Another node's word is not enough to load a module: from there only what the application registered can be named. */
-function applyTo(self: Self, sent: unknown, state: unknown): unknown {
-  const isOwn = sent instanceof NodeLocal;
-  const given = isOwn ? sent.value : sent;
-  if (typeof given === 'function') return (given as AnyFunction)(state);
+/**
+ * Returns the function that a request names, or the atom that refuses the request. A request from another node never
+ * loads a module: it can name only functions that the application registered.
+ */
+function resolveFunction(self: Self, sent: unknown): AnyFunction | Atom {
+  const isLocal = sent instanceof NodeLocal;
+  const given = isLocal ? sent.value : sent;
+  if (given === undefined) return ELSEWHERE;
+  if (typeof given === 'function') return given as AnyFunction;
   const { module, exported, args = [] } = isModuleStart(given) ? given : refuseShape(given);
-  if (isOwn) return loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
+  if (isLocal) return (state) => loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
-  if (registered !== undefined && !isLibraryModule(module)) return registered(...([state, ...args] as never[]));
-  throw otpError('agent_not_registered', { module, exported });
+  if (registered === undefined || isLibraryModule(module)) return NOT_REGISTERED;
+  return (state) => registered(...([state, ...args] as never[]));
 }
 
 /**
@@ -266,7 +277,8 @@ function ask(
 ): Promise<unknown> {
   return inProcess(options, 'Agent', CALL_OPTIONS, async (self) => {
     const reply = await callServer(self, agent, tuple2(what, packFunction(self, agent, fn)), options?.timeoutMs);
-    return reply === ELSEWHERE ? refuseFunction() : reply;
+    throwIfRefused(reply, fn);
+    return reply;
   });
 }
 

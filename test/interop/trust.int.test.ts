@@ -45,10 +45,10 @@ const attack = (folder: string): string => `
   Say(starter, element(1, Call(starter, {start_link, tree, Tree("starter")}))),
 
   Forged(agent1, {get, Start("agent-forged")}),
-  Say(agent2, element(1, Call(agent2, {get, {'$js', local, Start("agent-local")}}))),
-  Say(agent_there, element(1, Call(agent_there, {get, Start("agent-there")}))),
+  Say(agent2, Call(agent2, {get, {'$js', local, Start("agent-local")}})),
+  Say(agent_there, Call(agent_there, {get, Start("agent-there")})),
   Say(registered, Call(agent3, {get, #{<<"module">> => <<"sums">>, <<"exported">> => <<"add">>, <<"args">> => [2]}})),
-  Say(prototype, element(1, Call(agent3, {get, #{<<"module">> => <<"constructor">>, <<"exported">> => <<"keys">>}}))),
+  Say(prototype, Call(agent3, {get, #{<<"module">> => <<"constructor">>, <<"exported">> => <<"keys">>}})),
 
   Spawn = fun(Class, Args, Name) ->
     Ref = make_ref(),
@@ -85,10 +85,10 @@ dynamic: {error,notsup}
 many: error
 many_there: error
 starter: error
-agent2: exits
-agent_there: exits
+agent2: '$agent_not_registered'
+agent_there: '$agent_not_registered'
 registered: 42
-prototype: exits
+prototype: '$agent_not_registered'
 startable: down
 via: down
 named: 7

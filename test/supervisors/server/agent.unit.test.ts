@@ -5,7 +5,6 @@ import { atom, LocalNode, tuple } from '../../../runtime/index.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { Agent, GenServer, startable, Supervisor, type CallError } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
-import { errorWith } from '../../kit/errors.ts';
 
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
@@ -99,8 +98,6 @@ test("what the library has among the modules of a node does not get an agent's s
     await named.run(async () => {
       const agent = await Agent.start(() => ({ exit: () => 'a method of the state' }));
       const asPeer = tuple(atom('get'), { module, exported, args: [1, atom('a'), atom('b'), []] });
-      await assert.rejects(GenServer.call(agent, asPeer), (error: Error) =>
-        errorWith('notsup', { condition: 'agent_not_registered' })(error.cause),
-      );
+      assert.equal(await GenServer.call(agent, asPeer), atom('$agent_not_registered'));
     });
 });

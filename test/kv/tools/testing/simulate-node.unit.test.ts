@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import timers from 'node:timers/promises';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
+import { Paxtor } from '../../../../kv/index.ts';
 import { Agent, Task } from '../../../../supervisors/index.ts';
 
 test('all timers have the time of the node', () =>
@@ -52,6 +53,31 @@ test('an agent outlives a function that is sent to its name from another node, a
       );
     await cluster.advance(1000);
     assert.equal(await n1.run(read), 41);
+  }));
+
+test('an agent refuses an unregistered module from another node and keeps its state', () =>
+  simulate({ nodes: 2 }, async (cluster) => {
+    const [n1, n2] = cluster.nodes;
+    const fn = { module: 'unregistered', exported: 'add' };
+    const refusal = { code: 'notsup', details: { condition: 'agent_not_registered', ...fn } };
+    const spec = Agent.childSpec(() => 0);
+    const singleton = Paxtor.name('agent', spec);
+    const plain = await n1.run(() => Agent.start(() => 0));
+    const singletonPid = await n1.run(() => Paxtor.whereis(singleton));
+    for (const [agent, pid] of [
+      [plain, plain],
+      [singleton, singletonPid],
+    ] as const) {
+      const [host, caller] = (await n1.run((self) => self.node === pid.node)) ? [n1, n2] : [n2, n1];
+      await host.run(() => Agent.update(agent, () => 41));
+      await caller.run(async () => {
+        Agent.cast(agent, fn);
+        await assert.rejects(Agent.get(agent, fn), refusal);
+        await assert.rejects(Agent.update(agent, fn), refusal);
+        await assert.rejects(Agent.getAndUpdate(agent, fn), refusal);
+      });
+      assert.equal(await host.run(() => Agent.get(pid, (count: number) => count)), 41);
+    }
   }));
 
 for (const end of ['crash', 'stop'] as const)
