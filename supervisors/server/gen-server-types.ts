@@ -35,6 +35,13 @@ export type ReplyTo<Calls extends AnyCall, Request> = Calls extends AnyCall
     : never
   : never;
 
+/** A reply that is valid for every member of the union `Request`: the intersection of their reply types. */
+export type ReplyToAll<Calls extends AnyCall, Request> = (
+  Request extends unknown ? (reply: ReplyTo<Calls, Request>) => void : never
+) extends (reply: infer Reply) => void
+  ? Reply
+  : never;
+
 declare const replyType: unique symbol;
 declare const serverType: unique symbol;
 

@@ -38,6 +38,7 @@ import {
 } from '../start/caller.ts';
 import {
   Next,
+  type After,
   type AnyCall,
   type Call,
   type CallResult,
@@ -49,6 +50,7 @@ import {
   type MaybePromise,
   type GivenRequest,
   type ReplyTo,
+  type ReplyToAll,
   type RequestOf,
   type ServerOf,
   type ServerRef,
@@ -112,6 +114,31 @@ export class GenServer<
   /** The server is about to end. Not called when it is killed, or does not trap exits and a linked process ends. */
   terminate(_reason: unknown, _state: State): unknown {
     return undefined;
+  }
+
+  /**
+   * Replies from `handleCall`, like `Next.reply`, and makes the compiler check `reply` against the reply type of
+   * `request`. Use it in a server whose requests have different reply types, because `Next.reply` accepts the reply
+   * type of any request. Narrow `request` first. It is used only for its type.
+   *
+   * ```ts
+   * type StackCall = Call<{ kind: 'peek' }, string | undefined> | Call<{ kind: 'size' }, number>;
+   *
+   * class Stack extends GenServer<string[], StackCall> {
+   *   override handleCall(request: RequestOf<StackCall>, _from: From, items: string[]) {
+   *     if (request.kind === 'peek') return this.replyTo(request, items.at(-1), items);
+   *     return this.replyTo(request, items.length, items);
+   *   }
+   * }
+   * ```
+   */
+  protected replyTo<Request extends RequestOf<Requests>>(
+    _request: Request,
+    reply: ReplyToAll<Requests, Request>,
+    state: State,
+    after?: After,
+  ): CallResult<State, Requests['reply']> {
+    return Next.reply(reply, state, after);
   }
 
   /** @internal runs an instance in the process `self`, which was made for it */

@@ -2,10 +2,11 @@
  * What compiles and what does not: the types of a server's calls, casts and starts. The compiler is the test; running
  * it only counts.
  */
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Pid } from '../../runtime/term/pid.ts';
+import { LocalNode, type Pid } from '../../runtime/index.ts';
 import { GenServer, Next, Supervisor } from '../../supervisors/index.ts';
-import type { Call, CallResult, CastResult, From, InitResult, ServerPid } from '../../supervisors/index.ts';
+import type { Call, CallResult, CastResult, From, InitResult, RequestOf, ServerPid } from '../../supervisors/index.ts';
 
 type StoreCall =
   | Call<{ readonly kind: 'get'; readonly key: string }, number | undefined>
@@ -31,6 +32,51 @@ class Store extends GenServer<
   }
   override handleCast(_message: { readonly set: string }, state: Map<string, number>): CastResult<Map<string, number>> {
     return Next.noreply(state);
+  }
+}
+
+type MixedCall =
+  | Call<'count' | 'size', number>
+  | Call<'isEmpty', boolean>
+  | Call<{ readonly kind: 'label' }, string>
+  | Call<{ readonly kind: 'list'; readonly length: number }, number[]>;
+
+class Mixed extends GenServer<number, MixedCall> {
+  override init() {
+    return Next.ok(0);
+  }
+  override async handleCall(request: RequestOf<MixedCall>, _from: From, count: number) {
+    if (request === 'count' || request === 'size') return this.replyTo(request, count, count + 1);
+    if (request === 'isEmpty') return this.replyTo(request, count === 0, count);
+    if (request.kind === 'label') return this.replyTo(request, 'mixed', count);
+    return this.replyTo(request, [request.length], count, { timeoutMs: Infinity });
+  }
+}
+
+class WrongReplies extends GenServer<number, MixedCall> {
+  override handleCall(
+    request: RequestOf<MixedCall>,
+    _from: From,
+    count: number,
+  ): CallResult<number, MixedCall['reply']> {
+    // @ts-expect-error the request has not been narrowed
+    if (count === 0) return this.replyTo(request, count, count);
+    // @ts-expect-error a string is the reply to another request
+    if (request === 'count') return this.replyTo(request, 'mixed', count);
+    // @ts-expect-error a number is the reply to only one of the two requests
+    if (request === 'size' || request === 'isEmpty') return this.replyTo(request, count, count);
+    // @ts-expect-error a number is the reply to another request
+    if (request.kind === 'label') return this.replyTo(request, count, count);
+    // @ts-expect-error the state is a number
+    return this.replyTo(request, [1], 'state');
+  }
+}
+
+/** With a single reply type, `Next.reply` is checked too. */
+class WrongSingleReply extends GenServer<number, Call<'add', number>> {
+  // @ts-expect-error the reply is a number
+  override handleCall(_request: 'add', _from: From, count: number) {
+    return Next.reply('one', count);
   }
 }
 
@@ -71,4 +117,12 @@ export async function neverRun(store: ServerPid<Store>, plain: Pid): Promise<voi
   await Supervisor.startLink({ strategy: 'oneForNone', children: [] });
 }
 
-test('the types of servers and supervisors hold what this file says', () => undefined);
+test('the types of servers and supervisors hold what this file says', () => void [WrongReplies, WrongSingleReply]);
+
+test('replyTo sends the reply and keeps the new state', async (t) => {
+  const node = await LocalNode.start({ threads: 0, logger: false });
+  t.after(() => node.stop());
+  const server = await Mixed.start();
+  assert.equal(await GenServer.call(server, 'count'), 0);
+  assert.equal(await GenServer.call(server, 'isEmpty'), false);
+});
