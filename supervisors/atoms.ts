@@ -1,4 +1,4 @@
-/** The atoms of the protocols that behaviours speak, made once. */
+/** The atoms that the OTP protocols use. */
 import type { Atom } from '../runtime/index.ts';
 import { nameAtom } from '../runtime/internal.ts';
 

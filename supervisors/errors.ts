@@ -54,9 +54,22 @@ export function renderOtpError<K extends keyof Table>(
   return renderError(OTP_ERRORS, condition, fields);
 }
 
+/**
+ * The reason why a call got no reply.
+ *
+ * - `noproc`: the server does not exist.
+ * - `timeout`: no reply arrived in time.
+ * - `noconnection`: the server's node is unreachable.
+ * - `calling_self`: the process called itself.
+ * - `exit`: the server exited before it replied.
+ */
 export type CallErrorCode = 'noproc' | 'timeout' | 'noconnection' | 'calling_self' | 'exit';
 
-/** A call got no reply. After `timeout`, `noconnection` and `exit` the server may or may not have acted on it. */
+/**
+ * A call got no reply. After `timeout`, `noconnection` and `exit`, the server may or may not have handled the request.
+ *
+ * Source: OTP 25, the exit reasons of `gen_server:call/3`.
+ */
 export class CallError extends ProcessExit {
   override readonly code: CallErrorCode;
   readonly details: ErrorDetails;
@@ -72,7 +85,7 @@ export class CallError extends ProcessExit {
   }
 
   /**
-   * Why, as a term without the `{gen_server, call, ...}` around it: `noproc`, `timeout`, `{nodedown, Node}` or the
+   * The cause as a term, without the `{gen_server, call, ...}` wrapper: `noproc`, `timeout`, `{nodedown, Node}` or the
    * server's exit reason.
    */
   get why(): unknown {
@@ -80,16 +93,24 @@ export class CallError extends ProcessExit {
   }
 }
 
+/**
+ * The reason why a process did not start.
+ *
+ * - `already_started`: the name is taken.
+ * - `ignore`: `init` returned `ignore`.
+ * - `timeout`: `init` did not finish within `timeoutMs`.
+ * - `start_failed`: `init` failed, or the process exited.
+ */
 export type StartErrorCode = 'already_started' | 'ignore' | 'timeout' | 'start_failed';
 
 const ALREADY_STARTED: Atom = nameAtom('already_started');
 const TIMEOUT: Atom = nameAtom('timeout');
 
-/** A server or supervisor did not start. `reason` is OTP's `{error, Reason}`, or the atom `ignore`. */
+/** A server or supervisor did not start. `reason` is the `Reason` of OTP's `{error, Reason}`, or the atom `ignore`. */
 export class StartError extends ProcessExit {
   override readonly code: StartErrorCode;
   readonly details: ErrorDetails;
-  /** Who holds the name, for `already_started`. */
+  /** For `already_started`, the process that has the name. */
   declare readonly pid?: Pid;
 
   constructor(what: string, reason: unknown, ignored = false) {
@@ -111,7 +132,10 @@ function describeStartFailure(server: string, reason: unknown, why: string): Pla
   return renderOtpError(reason === TIMEOUT ? 'start_timeout' : 'start_failed', { server, why });
 }
 
-/** A child spec or a supervisor's flags are wrong. `reason` is the term that OTP gives, `field` the offending field. */
+/**
+ * A child spec (`bad_child_spec`) or a supervisor flag (`bad_supervisor_flags`) is invalid. `field` names the invalid
+ * field, and `reason` is the term that OTP would return.
+ */
 export class ChildSpecError extends QuorateError {
   readonly field: string;
   readonly reason: unknown;
@@ -127,12 +151,12 @@ export class ChildSpecError extends QuorateError {
 export type Refusal = 'request_refused' | 'not_a_supervisor' | 'needs_child_arguments' | 'needs_child_spec';
 
 /**
- * A supervisor refused. `code` is OTP's word (`not_found`, `running`, `restarting`, `already_present` ...), else
- * `start_failed`.
+ * A supervisor or registry refused a request. `code` is OTP's reason, such as `not_found`, `running`, `restarting` or
+ * `already_present`. Any other reason has the code `start_failed`.
  */
 export class SupervisorError extends QuorateError {
   readonly #reason: unknown;
-  /** Who runs already, for `already_started`. */
+  /** For `already_started` and `already_registered`, the existing process. */
   declare readonly pid?: Pid;
 
   constructor(code: string, condition: Refusal, operation: string, reason: unknown, pid?: Pid) {
@@ -158,13 +182,13 @@ const UNKNOWN_FIELD = nameAtom('unknown_field');
 const NEXT =
   'what Next makes for it (init: ok, ignore, fail; the others: noreply, stop; handleCall also reply, stopReply), ' +
   'with nothing after the state but { timeoutMs }, { continue } or { hibernate: true }';
-/** What a class did not implement: `[Class, Callback, Message]`. */
+/** Recognizes the exit reason `[Class, Callback, Message]` of a callback that a class does not implement. */
 const CALLBACK = /^handle[A-Z]\w+$/;
-/** Of a reason that may be a peer's. */
+/** Limits how many elements of a reason are shown, because the reason may come from another node. */
 const PARTS_MAX = 4;
 const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('gen_statem')]);
 
-/** OTP's reasons have no place for these words. */
+/** The valid values of each flag. OTP's reasons contain only the invalid value. */
 const RIGHT_FLAGS: ReadonlyMap<string, string> = new Map([
   ['invalid_strategy', "it is 'oneForOne'; or, unless it is dynamic, 'oneForAll', 'restForOne' or 'simpleOneForOne'"],
   ['invalid_intensity', 'it is a whole number from 0'],
@@ -202,7 +226,7 @@ const explainBehaviour: Explanation = (reason, explain) => {
 
 addExplanation(explainBehaviour);
 
-/** Why a supervisor does not take what its init returned. */
+/** Explains why a supervisor rejected the return value of its `init`. */
 function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
   if (tag === BAD_START_SPEC) return "a 'simpleOneForOne' supervisor has exactly one child spec, its template";
   if (tag === BAD_RETURN && isTuple(why) && why.length === 3)

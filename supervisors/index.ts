@@ -1,11 +1,15 @@
 /**
- * Behaviours of OTP 25, and some of Elixir, on the processes of quorate: servers, state machines, supervisors, tasks,
- * agents, registries, process groups.
+ * The behaviors of OTP 25 and Elixir 1.14, built on quorate's processes: servers, state machines, supervisors, tasks,
+ * agents, registries and process groups.
  *
- * What is promised: a server handles one message at a time, in the order of arrival per sender; a call ends with its
- * reply, the server's end, or the deadline, and no late reply ever arrives; a supervisor starts children in order and
- * ends them in reverse. What is not: a call that timed out, or whose server or node was lost, may have been carried
- * out; a cast may be lost with its receiver.
+ * Guarantees:
+ * - A server handles one message at a time. The messages of each sender are handled in the order in which they were
+ *   sent.
+ * - A call ends with the reply, the exit of the server or a timeout. A late reply is never delivered.
+ * - A supervisor starts its children in order and stops them in reverse order.
+ *
+ * If a call times out, or its server or node fails, the server may still have handled it. A cast is lost if its
+ * receiver fails.
  */
 export { Agent, type AgentFunction, type AgentPid, type AgentRef } from './server/agent.ts';
 export { Application, type ApplicationEnd, type ApplicationOptions } from './application/application.ts';

@@ -1,25 +1,11 @@
 /**
  * Starts an application's supervision trees in order, and stops them in reverse order on shutdown.
  *
- * ```ts
- * const application = await Application.start([
- *   { name: 'store', children: [Store.childSpec('data')] },
- *   { name: 'web', children: [Server.childSpec(8080)], prepareStop: () => closeIdleConnections() },
- * ]);
- * await application.ended; // after SIGTERM or SIGINT, application.stop(), or when a tree gave up
- * ```
- *
- * On the first SIGTERM or SIGINT the trees drain: of the last started first `prepareStop`, then its children in reverse
- * order of their start, each within its `shutdown` time, the tree within `stopTimeoutMs`; what is left then is killed.
- * Another signal, more than a second later, ends the program at once. Signals are listened to from the end of the start
- * on. Of several applications the slowest is waited for. A node of `startQuorate` that still runs then hands over.
- * A tree that gives up ends the program in the same way, with all applications of its node that listen to signals.
- *
- * Exit codes: 0 drained after a signal; 1 a tree ended by itself, or had to be killed, or a hook failed (how a child
- * ends is its supervisor's to log); 128 + the signal's number after a second signal. `application.stop()` leaves the
- * program running, unless a signal comes meanwhile.
- *
- * Source: OTP 25, application(3), of a permanent application.
+ * Invariants:
+ * - One process owns all trees of an `Application`. A tree starts after the previous tree has started, and stops after
+ *   the next tree has stopped.
+ * - Stopping a tree is bounded by its `stopTimeoutMs`. The processes that remain after that are killed.
+ * - If several applications drain, the OS process exits only after all of them have finished.
  */
 import { constants } from 'node:os';
 import {
@@ -59,25 +45,33 @@ import type { SupervisorFlags } from '../supervisor/supervisor-flags.ts';
 import { Supervisor } from '../supervisor/supervisor.ts';
 import { afterEcho, holdErrors, lastStops } from './shutdown.ts';
 
+/** The options of `Application.start`. */
 export interface ApplicationOptions {
-  /** Which signals drain and end the program. Default SIGTERM and SIGINT; an empty list for none. */
+  /** The signals that stop the trees and exit the OS process. Default: SIGTERM and SIGINT. Pass `[]` for none. */
   readonly signals?: readonly NodeJS.Signals[];
-  /** After the trees, unless their node has stopped: as `() => node.stop()`. Its failure makes the exit code 1. */
+  /**
+   * Runs after the trees have stopped, unless their node has already stopped. A typical value is `() => node.stop()`.
+   * If it throws, the exit code is 1.
+   */
   readonly afterStop?: () => unknown;
-  /** Ends the program; default `process.exit`, after the stop of a node of `startQuorate`, which is else yours. */
+  /**
+   * Exits the OS process. By default, a node from `startQuorate` is stopped and then `process.exit` is called. If you
+   * pass this option, you must stop that node yourself.
+   */
   readonly exit?: (code: number) => void;
-  /** Told what happens, one line each: a function, or a logger as pino's; default: to stderr. False: nobody. */
+  /** Receives the log lines: a function or a pino-style logger. `false` disables logging. Default: stderr. */
   readonly logger?: Logger | false;
 }
 
-/** How it ended. */
+/** Describes how an application ended. */
 export interface ApplicationEnd {
-  /** `signal`, `stop` (it or its node was told to), `tree` (one ended by itself). */
+  /** `signal`: an OS signal arrived. `stop`: the application or its node was stopped. `tree`: a tree exited. */
   readonly cause: 'signal' | 'stop' | 'tree';
-  /** The signal's name, or the tree's exit reason. */
+  /** The name of the signal, or the exit reason of the tree. */
   readonly reason: unknown;
-  /** The trees that could not be ended in time and were killed. */
+  /** The names of the trees that were killed because they did not stop in time. */
   readonly killed: readonly string[];
+  /** 0 after a clean shutdown. 1 if a tree exited by itself or was killed, or if a hook failed. */
   readonly exitCode: number;
 }
 
@@ -85,26 +79,46 @@ type Cause = Pick<ApplicationEnd, 'cause' | 'reason'>;
 
 const STOP: Atom = nameAtom('$stop');
 const SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'];
-/** What a program exits with that ended with an error. */
+/** The exit code after a failure. */
 const FAILED = 1;
 const SIGNAL_BASE = 128;
-/** For whoever has stopped the node under the trees, to get to the end of that. */
+/** If the node was stopped before the trees, the code that stops it gets this long to finish before the exit. */
 const NODE_STOP_MS = 5000;
 
-/** Those that a signal would stop. */
+/** The applications that listen for signals. */
 const listening: Set<Application> = new Set();
-/** Those that stop since the program ends. */
+/** The applications that are stopping because the OS process is about to exit. */
 const draining: Set<Application> = new Set();
 
 /**
- * A program's trees: started in order, ended in reverse.
+ * Starts supervision trees in order, and stops them in reverse order on shutdown.
  *
  * ```ts
- * const application = await Application.start([{ name: 'store', children: [Store.childSpec('data')] }]);
+ * const application = await Application.start([
+ *   { name: 'store', children: [Store.childSpec('data')] },
+ *   { name: 'web', children: [Server.childSpec(8080)], prepareStop: () => closeIdleConnections() },
+ * ]);
+ * await application.ended; // after SIGTERM or SIGINT, application.stop(), or when a tree gave up
  * ```
+ *
+ * On the first SIGTERM or SIGINT, each tree runs `prepareStop` and then stops its children in reverse order. Each child
+ * gets its `shutdown` time, and the whole tree gets `stopTimeoutMs`. Whatever remains is killed. When all applications
+ * have stopped, a node from `startQuorate` shuts down gracefully and the OS process exits. The signal handlers are
+ * installed when `start` has finished.
+ *
+ * If a tree exits by itself, the OS process exits in the same way. The other applications of the node that listen for
+ * signals are stopped too.
+ *
+ * | Exit code | Cause |
+ * | --- | --- |
+ * | 0 | The trees stopped cleanly after a signal. |
+ * | 1 | A tree exited by itself or was killed, or a hook failed. |
+ * | 128 + signal number | Another signal arrived more than 1 s after the first, which exits immediately. |
+ *
+ * Source: OTP 25, `application`, for a permanent application.
  */
 export class Application {
-  /** Settles when all trees are down. Never rejects. */
+  /** Resolves when all trees have stopped. It never rejects. */
   readonly ended: Promise<ApplicationEnd>;
   readonly #trees: ApplicationTrees;
   readonly #options: ApplicationOptions;
@@ -112,13 +126,13 @@ export class Application {
   #self: Self | null = null;
   #cause: Cause | null = null;
   #signalled = false;
-  /** Until the echo of the first signal cannot come any more. */
+  /** Pending while another signal would count as a duplicate of the first signal. */
   #echo: Promise<void> | null = null;
   #releaseErrors: (() => void) | undefined;
-  /** Rejects at an error that would have ended the program: whatever threw it may never come to its end. */
+  /** Rejects on an uncaught error, because the code that threw it may never finish and must not be awaited. */
   #uncaught: Promise<never> = new Promise(() => undefined);
   #treesDown: Promise<StopReport> | null = null;
-  /** Its node was stopped under it. */
+  /** Whether the node was stopped before the trees. */
   #isCutShort = false;
   readonly #onSignal = (signal: NodeJS.Signals): void => this.#signal(signal);
 
@@ -149,14 +163,16 @@ export class Application {
   }
 
   /**
-   * Starts the trees one after the other; resolves when all run. If one fails, those before it are ended again in
-   * reverse.
+   * Starts the trees in order and resolves when all are running. If a tree fails to start, the earlier trees are
+   * stopped in reverse order.
    *
    * ```ts
    * const application = await Application.start(specs, { afterStop: () => node.stop() });
    * ```
    *
-   * @throws StartError (rejects), as `Supervisor.startLink`; `no_node` when no node runs in this thread
+   * Source: OTP 25, `application:start/2`.
+   *
+   * @throws StartError (rejects) as `Supervisor.startLink` does; `no_node` if no node runs on this thread
    */
   static async start(
     specs: ApplicationSpec | readonly ApplicationSpec[],
@@ -179,14 +195,20 @@ export class Application {
     return withScheduler(begin);
   }
 
-  /** The supervisor of a tree, by the name of its spec. @throws `not_found` */
+  /**
+   * Returns the top supervisor of the tree with this name.
+   *
+   * @throws `not_found` if no such tree is running
+   */
   supervisor(name: string): ReturnType<ApplicationTrees['supervisor']> {
     return this.#trees.supervisor(name);
   }
 
   /**
-   * Ends the trees, last started first, and resolves when they are down. The program goes on, unless one of `signals`
-   * has come: who calls this from a handler of his own gives `signals: []`.
+   * Stops the trees in reverse order and resolves when they have stopped. The OS process keeps running, unless one of
+   * `signals` has arrived. To call this from your own signal handler, pass `signals: []` to `start`.
+   *
+   * Source: OTP 25, `application:stop/1`.
    */
   stop(): Promise<ApplicationEnd> {
     this.#tellToStop({ cause: 'stop', reason: undefined });
@@ -229,7 +251,7 @@ export class Application {
       this.#cause ??= { cause: 'tree', reason };
       this.#log({ code: 'tree_exited', tree: name, reason: explainReason(reason).text });
     }
-    // calls to the trees fail from here on, and the node has still to hand over
+    // Calls to the trees fail from now on. An uncaught failure must not exit before the node has handed off its work.
     if (lastStops.size > 0) this.#holdErrors();
     return this.#trees.stop(self);
   }
@@ -256,7 +278,7 @@ export class Application {
     this.#isCutShort = self.signal.aborted;
     const speaksForProgram = listening.delete(this) || this.#options.exit === undefined;
     if (speaksForProgram && this.#cause?.cause === 'tree') this.#stopOthers(this.#cause);
-    // `afterStop` may stop the node, which the others need
+    // `afterStop` may stop the node, which the other applications still need.
     if (draining.has(this)) for (const other of draining) await other.#treesDown;
     try {
       if (!this.#isCutShort) await Promise.race([this.#uncaught, this.#options.afterStop?.()]);
@@ -280,7 +302,7 @@ export class Application {
     const cause = this.#cause ?? { cause: 'stop', reason: undefined };
     const clean = cause.cause !== 'tree' && killed.length === 0 && failures.length === 0;
     const end: ApplicationEnd = { ...cause, killed, exitCode: clean ? 0 : FAILED };
-    // Once the program was told to end by a signal, or has lost a tree that it needs, it ends.
+    // A signal or the exit of a tree ends the OS process. A plain `stop()` does not.
     if (cause.cause !== 'stop' || this.#signalled) void this.#exitWithOthers();
     else {
       draining.delete(this);
@@ -294,7 +316,7 @@ export class Application {
     const ends = await Promise.all([this, ...draining].map(({ ended }) => ended));
     draining.delete(this);
     const code = Math.max(...ends.map(({ exitCode }) => exitCode));
-    // with its node the program may have lost all that keeps it running
+    // With the node stopped, the event loop may be empty, and Node.js may exit before `#exit` is called.
     if (this.#options.exit === undefined) process.exitCode = code;
     if (this.#isCutShort) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
     if (this.#options.exit === undefined) {
@@ -304,7 +326,7 @@ export class Application {
     this.#scheduler.env.yieldTurn(() => {
       void Promise.resolve(this.#echo).then(() => this.#unlisten());
       this.#exit(code);
-      this.#releaseErrors?.(); // an `exit` that stops the node has begun with that
+      this.#releaseErrors?.(); // This comes last, so that a custom `exit` can begin to stop the node first.
     });
   }
 
@@ -319,37 +341,48 @@ export class Application {
   }
 }
 
-/** One tree: the flags and children of its supervisor, and what is to be done around its end. */
+/** Describes one supervision tree: the flags and children of its supervisor, and its shutdown hooks. */
 export interface ApplicationSpec extends SupervisorFlags {
-  /** For messages, and to find the supervisor again. */
+  /** Identifies the tree in messages and in `application.supervisor(name)`. */
   readonly name: string;
+  /** The child specs, in start order. */
   readonly children: readonly ChildSpec[];
-  /** Registers the supervisor. */
+  /** A name to register the tree's supervisor under. Default: none. */
   readonly registeredName?: ServerName;
-  /** Before the children are ended: stop taking in work. Counts into the time. Of a tree that gave up they are gone. */
+  /**
+   * Runs before the children are stopped, for example to stop accepting work. Its duration counts toward
+   * `stopTimeoutMs`. It also runs if the tree has exited by itself, in which case the children are already gone.
+   *
+   * Source: OTP 25, the `prep_stop/1` callback of `application`.
+   */
   readonly prepareStop?: () => unknown;
-  /** After the children have ended, in the time that is left. Both are called also when the supervisor has given up. */
+  /**
+   * Runs after the children have stopped, within the rest of `stopTimeoutMs`. It also runs if the tree has exited by
+   * itself.
+   *
+   * Source: OTP 25, the `stop/1` callback of `application`.
+   */
   readonly stopped?: () => unknown;
-  /** How long the end of this tree may take in all; then it is killed. Default 30,000. */
+  /** The time in milliseconds that the tree may take to stop before it is killed. Default: 30,000. */
   readonly stopTimeoutMs?: number;
 }
 
 interface Tree {
   readonly spec: ApplicationSpec;
   readonly pid: Pid;
-  /** What killed supervisors in it have left behind on this node. */
+  /** The local children of supervisors in this tree that were killed. */
   orphans: readonly Pid[];
 }
 
 interface StopReport {
-  /** Names of the trees that were killed. */
+  /** The names of the trees that were killed. */
   readonly killed: string[];
-  /** What `prepareStop` and `stopped` threw. */
+  /** The errors from `prepareStop` and `stopped`. */
   readonly failures: unknown[];
 }
 
 const STOP_TIMEOUT_MS = 30_000;
-/** How long other threads may be silent about what is below their supervisors, before a tree is killed. */
+/** How long `killTrees` waits for another thread to list a supervisor's children before it kills what it has found. */
 const SILENCE_MS = 250;
 
 /** The supervision trees of an application. Each tree is a supervisor linked to the application's process. */
@@ -364,7 +397,7 @@ class ApplicationTrees {
     this.#specs = specs;
   }
 
-  /** @throws StartError (rejects) of the first that fails, when those before it are down again */
+  /** If a tree fails to start, stops the earlier trees and rejects with the `StartError`. */
   async start(self: Self): Promise<void> {
     for (const spec of this.#specs) {
       try {
@@ -397,14 +430,14 @@ class ApplicationTrees {
     return isExit()(message) && this.#trees.some(({ pid }) => samePid(pid, message.pid));
   }
 
-  /** Which tree has ended. It stays among those to be stopped: its hooks are called all the same. */
+  /** Identifies the tree that exited. The tree stays in the list, so that its hooks still run. */
   readEnd(message: unknown): { name: string; reason: unknown } {
     const { pid, reason } = message as ExitMessage;
     const found = this.#trees.find((tree) => samePid(tree.pid, pid));
     return { name: found?.spec.name ?? '', reason };
   }
 
-  /** Ends what runs, last started first. */
+  /** Stops the trees in reverse start order. */
   async stop(self: Self): Promise<StopReport> {
     const report: StopReport = { killed: [], failures: [] };
     for (const tree of this.#trees.toReversed()) {
@@ -431,7 +464,7 @@ class ApplicationTrees {
     await this.#runHook(self, spec.stopped, left(), report);
   }
 
-  /** A hook that hangs must not keep the tree up: it has the time of the tree. */
+  /** Runs a hook in a separate process with a timeout, so that a hanging hook cannot block the shutdown. */
   async #runHook(self: Self, hook: (() => unknown) | undefined, timeoutMs: number, report: StopReport): Promise<void> {
     if (hook === undefined) return;
     const [helper, monitor] = self.spawnMonitor(async () => {
@@ -459,7 +492,7 @@ function createTree(self: Self, spec: ApplicationSpec, pid: Pid): Tree {
   return tree;
 }
 
-/** Kills these and their children, down through those of this node: a child might trap its exit. */
+/** Kills the processes and their descendants. Each is killed directly, because a child may trap exits. */
 async function killTrees(self: Self, tops: readonly Pid[]): Promise<void> {
   const { scheduler } = innerOf(self);
   const found = new Map<string, Pid>();
@@ -467,14 +500,15 @@ async function killTrees(self: Self, tops: readonly Pid[]): Promise<void> {
   const look = async (pid: Pid): Promise<void> => {
     if (found.has(pid.key)) return;
     found.set(pid.key, pid);
-    const info = await scheduler.processInfo(pid).catch(() => undefined); // of another node, or its thread has ended
+    // This fails for a process on another node or on a thread that has exited.
+    const info = await scheduler.processInfo(pid).catch(() => undefined);
     answers += 1;
     if (info?.kind !== 'supervisor') return;
     const ofItsInit = info.links.filter((one) => scheduler.find(one)?.server?.parent.equals(pid));
     await Promise.all([...info.children, ...ofItsInit].map(look));
   };
   const whole = Promise.all(tops.map(look));
-  // for as long as answers come: another thread may be what does not answer
+  // Wait only while replies keep arriving, because another thread may be unresponsive.
   for (let before = -1; answers > before;) {
     before = answers;
     await Promise.race([whole, sleep(scheduler.env, SILENCE_MS, true)]);

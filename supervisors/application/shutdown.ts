@@ -11,23 +11,24 @@ const ECHO_MS = 1000;
 const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
 
 /**
- * A signal soon after another is the same one, passed on by a parent in the same process group, as by npm. That time
- * ends only when signals were read once more: the thread may have been busy since.
+ * Calls `then` when a signal no longer counts as a duplicate. A parent in the same process group, such as npm, forwards
+ * a signal that this OS process has already received. The extra event loop turn reads any signal that arrived while the
+ * thread was busy.
  */
 export function afterEcho(then: () => void): void {
   realEnv.setTimer(ECHO_MS, () => realEnv.yieldTurn(then), true);
 }
 
 export interface Stoppable {
-  /** `endsProgram`: what waits for it need not hear of its end. */
+  /** With `endsProgram`, the OS process is about to exit, so pending operations need not be notified of the stop. */
   stop(how?: { readonly endsProgram: boolean }): Promise<void>;
 }
 
-/** What has to be stopped in order before the library ends the program. */
+/** The nodes that must shut down gracefully before the library exits the OS process. */
 export const lastStops: Set<Stoppable> = new Set();
 
 interface Holder {
-  /** Will the library end the program anyway? */
+  /** Whether the library will exit the OS process anyway. */
   endsProgram?(): boolean;
   onHeld?(): void;
 }
@@ -36,9 +37,10 @@ const holders: Set<Holder> = new Set();
 const held: unknown[] = [];
 
 /**
- * What a stop aborts, the program may not catch. That ends it as it would have, but not in the middle of a hand-over:
- * the first error is thrown again when all have called the result. Not one that only says that the node stops, where
- * the library ends the program anyway.
+ * Defers uncaught errors until the returned function has been called by every holder, and then rethrows the first
+ * error. A shutdown aborts operations whose errors the application may not catch, and such an error must not end the OS
+ * process in the middle of a handoff. An error that only reports the shutdown is dropped if the library will exit
+ * anyway.
  */
 export function holdErrors(holder: Holder = {}): () => void {
   if (isMainThread && process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', hold);
@@ -46,7 +48,7 @@ export function holdErrors(holder: Holder = {}): () => void {
   return () => {
     if (!holders.delete(holder) || holders.size > 0) return;
     process.off('uncaughtException', hold);
-    // who has waited for the stop goes first, and may end the program in his own way
+    // Throw in a later turn, so that code which awaits the stop runs first and can exit in its own way.
     for (const error of held.splice(0))
       realEnv.yieldTurn(() => {
         throw error;
@@ -61,7 +63,7 @@ function hold(error: unknown): void {
   for (const holder of holders) holder.onHeld?.();
 }
 
-/** What the stop has not caused is shown at once: the program may end without an error, as by the signal. */
+/** Logs an unrelated error immediately, because the OS process may exit before the error is rethrown. */
 export function outlive(error: unknown): void {
   if (isOfStop(error)) return;
   writeLog(stderrLogger(), logLine(APPLICATION_LOG, '', { code: 'uncaught_during_shutdown', detail: inspect(error) }));

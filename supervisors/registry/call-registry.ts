@@ -1,11 +1,11 @@
-/** Asking a `Registry` or a scope of `Pg`, whose name is easily mixed up with that of the other, or of a supervisor. */
+/** Calls a `Registry` or a `Pg` scope, and detects a name that belongs to a different kind of server. */
 import { otpError } from '../errors.ts';
 import { isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { textOf, tuple2 } from '../../runtime/internal.ts';
 import { ERROR, UNKNOWN_REQUEST } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
 
-/** What they answer, as a supervisor does, to a request that is none of theirs. */
+/** The reply of a registry or scope to an unknown request. A supervisor replies in the same form. */
 export const UNKNOWN: unknown = tuple2(ERROR, tuple2(UNKNOWN_REQUEST, undefined));
 
 /** There is no timeout, because the registry's thread may be busy for a long time. */

@@ -1,7 +1,4 @@
-/**
- * The members of process groups, as one scope sees them: a pure table of who joined what how often, by the scope that
- * told of it.
- */
+/** A table of process group memberships. A process that joins a group twice has two memberships. */
 import { canonicalId } from '../start/canonical-id.ts';
 import { addTo, removeFrom, SteadyMap, tuple2 } from '../../runtime/internal.ts';
 import type { Pid } from '../../runtime/index.ts';
@@ -13,7 +10,7 @@ interface Membership extends PidEntry {
 
 export class Groups {
   readonly #byGroup = new SteadyMap<string, Set<Membership>>();
-  /** And there by group, so that a leave searches nothing. */
+  /** Indexed by pid and then by group, so that a leave needs no search. */
   readonly #byPid = new SteadyMap<string, SteadyMap<string, Membership[]>>();
 
   members(group: unknown): Pid[] {
@@ -33,7 +30,7 @@ export class Groups {
     }
   }
 
-  /** Takes each out once; gives those that were in. */
+  /** Removes one membership for each pid, and returns the pids that were members. */
   remove(group: unknown, pids: readonly Pid[]): Pid[] {
     const id = canonicalId(group);
     return pids.filter((pid) => {
@@ -47,7 +44,7 @@ export class Groups {
     });
   }
 
-  /** Takes a process out of all; gives what it was in, each as often as it had joined. */
+  /** Removes and returns all memberships of a process. */
   removePid(pid: Pid): Membership[] {
     const left = [...(this.#byPid.get(pid.key)?.values() ?? [])].flat();
     this.#byPid.delete(pid.key);
@@ -63,7 +60,7 @@ export class Groups {
     return this.entries().map(({ group }) => group);
   }
 
-  /** `[{Group, Pids}]`. */
+  /** Returns the table as the term `[{Group, Pids}]`. */
   terms(): unknown[] {
     return this.entries().map(({ group, pids }) => tuple2(group, pids));
   }

@@ -1,7 +1,9 @@
 /**
- * The process of a scope. Scopes of one name find each other by `{discover, Scope}` and answer with `{sync, Scope,
- * Groups}`; after that each tells the others `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}`, and
- * monitors them: with a scope or its node go its members.
+ * The process of a `Pg` scope, which speaks the protocol of OTP's `pg`.
+ *
+ * Scopes with the same name find each other with `{discover, Scope}` and reply with `{sync, Scope, Groups}`. Each scope
+ * then broadcasts `{join, Scope, Group, Pids}` and `{leave, Scope, Pids, Groups}` for its local members. Scopes monitor
+ * each other, and remove the members of a scope that exits or becomes unreachable.
  */
 import { innerOf, nameAtom, SteadyMap, textOf, tuple2, tuple3 } from '../../runtime/internal.ts';
 import { canonicalId } from '../start/canonical-id.ts';
@@ -43,7 +45,9 @@ const NOLOCAL: Atom = nameAtom('nolocal');
 const BADARG: Atom = nameAtom('badarg');
 const AGAIN: Atom = nameAtom('$discover_again');
 
-/** An Erlang scope that was started again does not find hidden nodes: we look for it, so often. */
+/**
+ * The number of attempts to rediscover a scope that exited. A restarted Erlang scope does not discover hidden nodes.
+ */
 const SEARCHES = 10;
 const SEARCH_DELAY_MS = 500;
 
@@ -53,13 +57,13 @@ interface Peer {
   groups: Groups;
 }
 
-/** Its id is the key of the group, or `ALL_GROUPS`. */
+/** A caller of `Pg.monitor` or `Pg.monitorScope`. Its `id` is the key of the group, or `ALL_GROUPS`. */
 interface Watcher extends PidEntry {
   readonly ref: Ref;
   readonly monitor: Ref;
 }
 
-/** No term has an empty key. */
+/** This cannot collide with a group, because no term has an empty key. */
 const ALL_GROUPS = '';
 
 export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown, unknown, string | Atom> {
@@ -188,7 +192,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     return peer;
   }
 
-  /** What the peer says now holds; only the differences are told. */
+  /** Replaces the peer's memberships, and notifies watchers of the differences only. */
   #sync(pid: Pid, terms: readonly unknown[]): void {
     const peer = this.#peers.get(pid.key) ?? this.#addPeer(pid);
     const before = peer.groups;
@@ -201,7 +205,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #onJoin(scope: Pid, group: unknown, pids: readonly Pid[]): void {
     const peer = this.#peers.get(scope.key);
-    // From a scope that left meanwhile.
+    // The scope is no longer a peer.
     if (peer === undefined) return;
     peer.groups.add(group, pids);
     this.#added(group, pids);
@@ -209,7 +213,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #onLeave(scope: Pid, pids: readonly Pid[], groups: readonly unknown[]): void {
     const peer = this.#peers.get(scope.key);
-    // processes leave one group, or one leaves its groups: many of both would cost their product, and no scope says it
+    // A scope sends either several pids or several groups. A message with both would cost their product.
     if (peer === undefined || (pids.length > 1 && groups.length > 1)) return;
     const leaving = new Groups();
     for (const group of groups) leaving.add(group, pids);
@@ -217,7 +221,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
       const id = canonicalId(group);
       const left = peer.groups.remove(group, all);
       this.#all.remove(group, left);
-      // once for each time that the group was named
+      // Notify once for each occurrence of the group in the message.
       for (let at = 0; at < left.length; at += pids.length)
         this.#tell(LEAVE, group, left.slice(at, at + pids.length), id);
     }
@@ -286,13 +290,13 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
   }
 }
 
-/** None when it is neither a pid nor a list of them. */
+/** Returns an empty list if the value is neither a pid nor a list of pids. */
 function listOf(given: unknown): readonly Pid[] {
   const all: readonly unknown[] = Array.isArray(given) ? given : [given];
   return all.every(isPid) ? all : [];
 }
 
-/** The first list less the second, each taken away once. */
+/** Multiset difference: each element of `taken` removes one occurrence from `pids`. */
 function without(pids: readonly Pid[], taken: readonly Pid[]): Pid[] {
   const left = new Map<string, number>();
   for (const { key } of taken) left.set(key, (left.get(key) ?? 0) + 1);

@@ -1,15 +1,4 @@
-/**
- * Process groups across the cluster: any process joins any group on its own node, every node knows all members, and
- * members go with their process or their node. Memberships are eventually consistent: right after a join other nodes
- * may not know of it yet.
- *
- * A scope is a process with a name, by default `pg`; scopes of that name on connected nodes keep each other informed in
- * the protocol of OTP's `pg`, so that Erlang's `pg:join`, `pg:get_members` and `pg:monitor` see our members and the
- * reverse. A hidden node (our default) is not discovered by Erlang's scope, but is by ours as soon as the nodes are
- * connected; an Erlang scope that starts later than that is found when the nodes connect anew.
- *
- * Source: OTP 25, pg(3).
- */
+/** The public functions of process groups. Each function calls the local scope process in pg-server.ts. */
 import { definedOf, innerOf, invalidType, nameAtom, tuple2, tuple3, unwrapSelf } from '../../runtime/internal.ts';
 import { isPid, isRef, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
@@ -23,8 +12,9 @@ import { stopServer } from '../server/system.ts';
 import { markOf, noteAsked } from '../server/answer.ts';
 import { OK } from '../atoms.ts';
 
+/** The options of the `Pg` functions. */
 export interface PgOptions extends CallerOptions {
-  /** Default `pg`. */
+  /** The name of the scope. Default: `pg`. */
   readonly scope?: string | Atom;
 }
 
@@ -32,21 +22,34 @@ const DEFAULT_SCOPE = 'pg';
 const NODE_MISMATCH: Atom = nameAtom('nolocal');
 
 /**
- * Groups of processes, the same on all nodes that run the scope.
+ * Named groups of processes across the cluster. A group name can be any term.
  *
  * ```ts
  * await Pg.join('workers', self.pid);
  * for (const pid of await Pg.getMembers('workers')) send(pid, 'work');
  * ```
+ *
+ * A process joins a group on its own node, and every node learns of all members. Membership is eventually consistent,
+ * so other nodes may not see a join immediately. A member is removed when it exits or its node is lost.
+ *
+ * Groups belong to a scope: a named process that must run on each node. If it does not run on this node, the functions
+ * reject with the CallError `noproc`. They have no timeout.
+ *
+ * Scopes use the protocol of OTP's `pg`, so Erlang and quorate nodes see each other's members. An Erlang scope does not
+ * discover hidden nodes, and quorate nodes are hidden by default. The quorate scope therefore initiates discovery when
+ * the nodes connect. An Erlang scope that first starts after that is found when the nodes reconnect.
+ *
+ * Source: OTP 25, `pg`.
  */
 export class Pg {
   /**
-   * Starts a scope, linked to the caller. Resolves to the scope's process when it can be used; there is no time-out
-   * unless `timeoutMs` is given.
+   * Starts a scope that is linked to the caller, and resolves to its pid. There is no timeout by default.
    *
    * ```ts
    * await Pg.startLink();
    * ```
+   *
+   * Source: OTP 25, `pg:start_link/1`.
    *
    * @throws StartError (rejects) `already_started`
    */
@@ -55,7 +58,7 @@ export class Pg {
   }
 
   /**
-   * The spec of a scope as a child.
+   * Returns the child spec of a scope. The default id is the name of the scope.
    *
    * ```ts
    * const children = [Pg.childSpec(), Worker.childSpec(1)];
@@ -66,9 +69,11 @@ export class Pg {
   }
 
   /**
-   * Adds processes of this node to a group; one that joins twice has to leave twice.
+   * Adds local processes to a group. A process that joins twice must leave twice.
    *
-   * @throws `badarg` for processes of other nodes
+   * Source: OTP 25, `pg:join/3`.
+   *
+   * @throws (rejects) `badarg` for a process of another node, or a value that is not a pid
    */
   static async join(
     group: unknown,
@@ -84,10 +89,11 @@ export class Pg {
   }
 
   /**
-   * Takes processes out of a group, once each. False when none of them was in it. Looks through the group or through
-   * the groups of the process, whichever are fewer.
+   * Removes one membership of each process from a group. Resolves to false if none of them was a member.
    *
-   * @throws `badarg`
+   * Source: OTP 25, `pg:leave/3`.
+   *
+   * @throws (rejects) `badarg` for a value that is not a pid
    */
   static async leave(
     group: unknown,
@@ -100,46 +106,57 @@ export class Pg {
   }
 
   /**
-   * The members on all nodes, each as often as it joined. Members on a node that is lost are gone. Rejects with
-   * `noproc` when the scope does not run here, where OTP says that there are none.
+   * Resolves to the members of a group on all nodes. A process appears once for each join.
    *
    * ```ts
    * const workers = await Pg.getMembers('workers');
    * ```
+   *
+   * Source: OTP 25, `pg:get_members/2`.
+   *
+   * @throws CallError (rejects) `noproc` if the scope does not run on this node. OTP returns an empty list instead.
    */
   static getMembers(group: unknown, options?: PgOptions): Promise<Pid[]> {
     return ask(options, tuple2(nameAtom('get_members'), group)) as Promise<Pid[]>;
   }
 
   /**
-   * The members of a group that are of this node.
+   * Resolves to the members of a group that run on this node.
    *
    * ```ts
    * const here = await Pg.getLocalMembers('workers');
    * ```
+   *
+   * Source: OTP 25, `pg:get_local_members/2`.
    */
   static getLocalMembers(group: unknown, options?: PgOptions): Promise<Pid[]> {
     return ask(options, tuple2(nameAtom('get_local_members'), group)) as Promise<Pid[]>;
   }
 
   /**
-   * The groups that have members.
+   * Resolves to the groups that have at least one member.
    *
    * ```ts
    * await Pg.whichGroups(); // ['workers']
    * ```
+   *
+   * Source: OTP 25, `pg:which_groups/1`.
    */
   static whichGroups(options?: PgOptions): Promise<unknown[]> {
     return ask(options, nameAtom('which_groups')) as Promise<unknown[]>;
   }
 
   /**
-   * The members of a group now; from now on the caller gets `{ref, join | leave, group, pids}` for each change.
-   * Other than in OTP, only changes are told: no join of nobody, and no leave of a process that had not joined.
+   * Resolves to the current members of a group, and subscribes the calling process to changes. Each change is a message
+   * `{Ref, join | leave, Group, Pids}`. Unlike in OTP, an empty join and the leave of a non-member send no message.
    *
    * ```ts
    * const { ref, members } = await Pg.monitor('workers');
    * ```
+   *
+   * Source: OTP 25, `pg:monitor/2`.
+   *
+   * @throws (rejects) `badarg` outside a process
    */
   static async monitor(
     group: unknown,
@@ -151,11 +168,13 @@ export class Pg {
   }
 
   /**
-   * As `monitor` for all groups: `groups` holds `{group, members}` tuples.
+   * Like `monitor`, for all groups of the scope. `groups` is a list of `{Group, Members}` tuples.
    *
    * ```ts
    * const { ref, groups } = await Pg.monitorScope();
    * ```
+   *
+   * Source: OTP 25, `pg:monitor_scope/1`.
    */
   static async monitorScope(
     options?: PgOptions,
@@ -166,12 +185,14 @@ export class Pg {
   }
 
   /**
-   * Ends a monitor and takes what it sent from the mailbox. False when there was none. As in OTP that looks at all
-   * that came since the monitor began and is unread: read a backlog before you end thousands.
+   * Cancels a subscription and removes its messages from the mailbox. Resolves to false if there was no such
+   * subscription. This scans all unread messages that arrived since the subscription began.
    *
    * ```ts
    * await Pg.demonitor(ref);
    * ```
+   *
+   * Source: OTP 25, `pg:demonitor/2`.
    */
   static async demonitor(ref: Ref, options?: PgOptions): Promise<boolean> {
     const self = requireCaller(options, 'Pg.demonitor', PG);
@@ -181,7 +202,7 @@ export class Pg {
   }
 
   /**
-   * Ends the scope on this node and resolves when it is gone; the processes in its groups live on.
+   * Stops the scope on this node, and resolves when it has exited. The members keep running.
    *
    * ```ts
    * await Pg.stop();

@@ -1,12 +1,12 @@
 /**
- * Entries of processes under keys, found by either in the order in which they came; the keys have no order. A change
- * costs no more the larger the table is.
+ * A table of entries, indexed by key and by pid. The entries of a key or pid are in insertion order, and the keys are
+ * unordered. Adding or deleting an entry takes constant time.
  */
 import { addTo, removeFrom, SteadyMap } from '../../runtime/internal.ts';
 import type { Pid } from '../../runtime/index.ts';
 
 export interface PidEntry {
-  /** Of the key: its `canonicalId`. */
+  /** The `canonicalId` of the key. */
   readonly id: string;
   readonly pid: Pid;
 }
@@ -36,8 +36,8 @@ export class PidTable<Entry extends PidEntry> {
   }
 
   /**
-   * A process's entries under one key. Looks through the shorter list: a key may have many processes, or a process many
-   * keys.
+   * Yields the entries of one process under one key. It scans the smaller index, because a key may have many processes
+   * and a process may have many keys.
    */
   *ofUnder(pid: Pid, id: string): Generator<Entry, void> {
     const [own, others] = [this.of(pid), this.under(id)];
@@ -48,7 +48,7 @@ export class PidTable<Entry extends PidEntry> {
     }
   }
 
-  /** The entries of each key. */
+  /** Returns the entries grouped by key. */
   groups(): Iterable<ReadonlySet<Entry>> {
     return this.#byId.values();
   }

@@ -1,6 +1,6 @@
 /**
- * The process of a registry, and its table. Requests are lists, `['register', key, value]`; who asks is who is
- * registered.
+ * The process and table of a `Registry`. A request is a list such as `['register', key, value]`, and the process that
+ * sends it owns the entry.
  */
 import { assertKnown, innerOf, invalidArgument, nameAtom, samePid, tuple2 } from '../../runtime/internal.ts';
 import { Exit, isExit, isPid, tuple, type Atom, type Pid, type QuorateError } from '../../runtime/index.ts';
@@ -19,17 +19,25 @@ import {
 } from '../server/gen-server-types.ts';
 import { UNKNOWN } from './call-registry.ts';
 
+/**
+ * The configuration of a registry.
+ *
+ * Source: Elixir 1.14, the options of `Registry.start_link/1`.
+ */
 export interface RegistryOptions {
+  /** The name of the registry on this node. */
   readonly name: string | Atom;
-  /** `unique`: a key has one holder. `duplicate`: any number, also of one process. */
+  /** With `unique`, a key has at most one entry. With `duplicate`, it has any number, even of the same process. */
   readonly keys: 'unique' | 'duplicate';
   /**
-   * Registered names that get `{register, Registry, Key, Pid, Value}` and `{unregister, Registry, Key, Pid}`; unlike in
-   * Elixir the latter once for each entry, and also when the process has ended.
+   * The registered names of processes that receive `{register, Registry, Key, Pid, Value}` and
+   * `{unregister, Registry, Key, Pid}`. Unlike in Elixir, `unregister` is sent once per entry, and also when the
+   * registered process exits. Default: none.
    */
   readonly listeners?: readonly (string | Atom)[];
 }
 
+/** A registered process and the value that it stored with its key. */
 export interface RegistryEntry {
   readonly pid: Pid;
   readonly value: unknown;
@@ -43,11 +51,11 @@ interface KeyedEntry extends PidEntry {
 export const ALREADY_REGISTERED: Atom = nameAtom('already_registered');
 const REGISTER: Atom = nameAtom('register');
 const UNREGISTER: Atom = nameAtom('unregister');
-/** For what it does not know: all that have registered are linked to it, and would end with it. */
+/** The reply to an invalid request. Crashing instead would also end every registered process through its link. */
 const REFUSED = tuple2(ERROR, nameAtom('badarg'));
 const NOT_LOCAL: Atom = nameAtom('not_local');
 
-/** The registries of this thread by the key of their pid. */
+/** The registries on this thread, by pid key. */
 const servers = new Map<string, RegistryServer>();
 
 export class RegistryServer extends GenServer<
@@ -63,10 +71,10 @@ export class RegistryServer extends GenServer<
   #count = 0;
   #unique = true;
   #listeners: readonly (string | Atom)[] = [];
-  /** Linked to it before anybody registered: that link is not the registry's to end. */
+  /** The processes that were linked to the registry at its start. Unregistering must not remove these links. */
   #parents: readonly Pid[] = [];
 
-  /** The registry with that pid, if it runs on this thread. */
+  /** Returns the registry with this pid, if it runs on this thread. */
   static onThisThread(pid: Pid | undefined): RegistryServer | undefined {
     return pid === undefined ? undefined : servers.get(pid.key);
   }
@@ -101,7 +109,10 @@ export class RegistryServer extends GenServer<
     return Next.noreply(state);
   }
 
-  /** Links pass on every reason but this one, and nobody may live on in the belief that it has its key. */
+  /**
+   * A link does not propagate a `normal` exit, so stop the registered processes explicitly. Otherwise they would keep
+   * running without their keys.
+   */
   override terminate(reason: unknown): void {
     if (reason !== Exit.normal) return;
     const pids = new Map(
@@ -135,7 +146,7 @@ export class RegistryServer extends GenServer<
     }
   }
 
-  /** The holder of a unique key. A process that has ended has none, also before its registry knows. */
+  /** Returns the owner of a unique key. A dead owner is ignored even if its EXIT has not been handled yet. */
   whereis(key: unknown): Pid | undefined {
     if (!this.#unique) throw notUnique();
     return this.#living(this.#entries.under(canonicalId(key)))[0]?.pid;
@@ -163,7 +174,7 @@ export class RegistryServer extends GenServer<
         if (innerOf(this.self).scheduler.isAlive(holder.pid)) {
           return tuple2(ERROR, tuple2(ALREADY_REGISTERED, holder.pid));
         }
-        // What a dead holder left is replaced; its end, when it is told, finds nothing.
+        // Replace the entry of a dead owner. Its EXIT will then find no entry under this key.
         this.#drop([holder]);
       }
     }

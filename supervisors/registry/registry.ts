@@ -1,18 +1,9 @@
 /**
- * A registry of processes under keys of any kind, on one node: unique keys, as names of servers, or duplicate keys, as
- * lists of subscribers.
+ * The public functions of `Registry`, and the adapter that lets its keys serve as server names.
  *
- * ```ts
- * await Registry.startLink({ name: 'rooms', keys: 'unique' });
- * await Room.startLink('lobby', { name: Registry.via('rooms', 'lobby') });
- * await Room.call(Registry.via('rooms', 'lobby'), 'members');
- * ```
- *
- * A registry is a process with a name of the node. What is registered is linked to it: an entry goes with its process,
- * and the processes go with their registry, so that a registry that is started again never misses what lives. On its
- * own thread a registry is read without a message; on others reads are calls.
- *
- * Source: Elixir 1.14, Registry.
+ * Invariants:
+ * - Every registered process is linked to its registry, so a restarted registry cannot miss a live process.
+ * - Only the registry's process writes its table. Code on the same thread reads the table directly.
  */
 import {
   copyTerm,
@@ -42,13 +33,13 @@ import {
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
 
-/** A registry by its name on this node. */
+/** The name of a registry on this node. */
 export type RegistryRef = string | Atom;
 
-/** What stands in a via name: the registry, the key, and the value that the entry gets. */
+/** The contents of a `Registry.via` name: the registry, the key and the value of the entry. */
 type ViaKey = TupleOf<readonly [RegistryRef, unknown, unknown]>;
 
-/** The names of all registries, as `{ via }` takes them. */
+/** The `NameRegistry` behind every `Registry.via` name. */
 export const registryNames: NameRegistry = {
   name: 'Registry',
   module: import.meta.url,
@@ -84,22 +75,35 @@ function registryOf(name: unknown): RegistryRef {
 }
 
 /**
- * Names of any term for the processes of this node. Unlike in the store, -0 is a float and so another key than 0.
+ * Maps keys to processes on one node. A key can be any term. Unique keys serve as server names, and duplicate keys
+ * serve as subscriber lists.
  *
  * ```ts
  * await Registry.startLink({ name: 'rooms', keys: 'unique' });
- * await Room.start('lobby', { name: Registry.via('rooms', 'lobby') });
+ * await Room.startLink('lobby', { name: Registry.via('rooms', 'lobby') });
+ * await Room.call(Registry.via('rooms', 'lobby'), 'members');
  * ```
+ *
+ * A registry is a named process, and each registered process is linked to it. An entry is removed when its process
+ * exits. When the registry exits, so do the registered processes that do not trap exits. Unlike in the key-value store,
+ * `-0` and `0` are different keys.
+ *
+ * A lookup on the registry's thread reads the table directly. Other operations are calls without a timeout. They reject
+ * with the CallError `noproc` if the registry is not running.
+ *
+ * Source: Elixir 1.14, `Registry`.
  */
 export class Registry {
   /**
-   * Starts a registry, linked to the caller.
+   * Starts a registry that is linked to the caller, and resolves to its pid.
    *
    * ```ts
    * await Registry.startLink({ name: 'rooms', keys: 'unique' });
    * ```
    *
-   * @throws StartError (rejects), `badarg`
+   * Source: Elixir 1.14, `Registry.start_link/1`.
+   *
+   * @throws StartError (rejects) `already_started`, or `start_failed` for an invalid configuration
    */
   static startLink(options: RegistryOptions, start: Omit<StartOptions, 'name'> = {}): Promise<Pid> {
     const { name } = options;
@@ -107,11 +111,13 @@ export class Registry {
   }
 
   /**
-   * The spec of a registry as a child, before those that register with it.
+   * Returns the child spec of a registry. List it before the children that register with it.
    *
    * ```ts
    * const children = [Registry.childSpec({ name: 'rooms', keys: 'unique' }), Rooms.childSpec()];
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.child_spec/1`.
    */
   static childSpec(options: RegistryOptions, child: Omit<ChildOptions, 'name'> = {}): ChildSpec {
     const { name } = options;
@@ -119,27 +125,33 @@ export class Registry {
   }
 
   /**
-   * A name for `start`, `call`, `cast` and `stop`, kept by a registry with unique keys. `value` goes into the entry.
+   * Returns a server name for `start`, `call`, `cast` and `stop`. The registry must have unique keys. A server that
+   * starts under this name stores `value` in its entry.
    *
    * ```ts
    * await Room.call(Registry.via('rooms', 'lobby'), 'who');
    * ```
    *
-   * @throws `not_sendable` for a key that is no term
+   * Source: Elixir 1.14, `{:via, Registry, {registry, key, value}}`.
+   *
+   * @throws `not_sendable` if the key is not a term
    */
   static via(registry: RegistryRef, key: unknown, value?: unknown): ViaName {
     return { via: registryNames, name: [registry, copyTerm(key), value] };
   }
 
   /**
-   * Registers the calling process.
+   * Registers the calling process under a key, with an optional value.
    *
    * ```ts
    * await Registry.register('rooms', 'lobby', { seats: 4 });
    * ```
    *
-   * @throws SupervisorError (rejects) `already_registered` with `pid`: a unique key has another holder, or the caller
-   * has it already; CallError
+   * Source: Elixir 1.14, `Registry.register/3`.
+   *
+   * @throws SupervisorError (rejects) `already_registered` if a unique key is taken, even by the caller. Its `pid` is
+   * the owner.
+   * @throws (rejects) `badarg` outside a process
    */
   static async register(registry: RegistryRef, key: unknown, value?: unknown, options?: CallerOptions): Promise<void> {
     const self = requireCaller(options, 'Registry.register');
@@ -157,12 +169,13 @@ export class Registry {
   }
 
   /**
-   * Takes away the caller's entries under the key. Fine when there are none. It goes through those of the caller or
-   * those of the key, whichever are fewer.
+   * Removes the calling process's entries under a key, if there are any.
    *
    * ```ts
    * await Registry.unregister('rooms', 'lobby');
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.unregister/2`.
    */
   static async unregister(registry: RegistryRef, key: unknown, options?: CallerOptions): Promise<void> {
     const self = requireCaller(options, 'Registry.unregister');
@@ -170,22 +183,26 @@ export class Registry {
   }
 
   /**
-   * The entries under a key, oldest first.
+   * Resolves to the entries under a key, oldest first.
    *
    * ```ts
    * const [entry] = await Registry.lookup('rooms', 'lobby');
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.lookup/2`.
    */
   static lookup(registry: RegistryRef, key: unknown, options?: CallerOptions): Promise<RegistryEntry[]> {
     return read(registry, options, ['lookup', key], (server, [, asked]) => server.lookup(asked));
   }
 
   /**
-   * The keys of a process, each as often as it has it.
+   * Resolves to the keys of a process. A key appears once for each entry.
    *
    * ```ts
    * await Registry.keys('rooms', self.pid); // ['lobby']
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.keys/2`.
    */
   static keys(registry: RegistryRef, process: Pid | Self, options?: CallerOptions): Promise<unknown[]> {
     const pid = unwrapSelf(process);
@@ -193,25 +210,31 @@ export class Registry {
   }
 
   /**
-   * How many entries there are. As in Elixir, those of a process count until its link tells of its end: a moment later
-   * on another thread, and never if it has unlinked.
+   * Resolves to the number of entries. The entries of a dead process count until the registry receives its exit signal.
+   * That takes a moment from another thread, and never happens if the process has unlinked itself.
    *
    * ```ts
    * await Registry.count('rooms'); // 1
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.count/1`.
    */
   static count(registry: RegistryRef, options?: CallerOptions): Promise<number> {
-    // in its mailbox, behind the ends that it has not seen yet
+    // Always use a call, which queues behind the EXIT messages that the registry has not handled yet.
     return read(registry, options, ['count']);
   }
 
   /**
-   * Changes the value of the caller's entry under a unique key; resolves to the new one, or undefined when it has none.
-   * Rejects with `badarg` where keys are `duplicate`.
+   * Changes the value of the calling process's entry under a unique key. Resolves to the new value, or to undefined if
+   * the caller has no such entry.
    *
    * ```ts
    * await Registry.updateValue('rooms', 'lobby', (room: { seats: number }) => ({ ...room, seats: 5 }));
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.update_value/3`.
+   *
+   * @throws (rejects) `badarg` if the registry has duplicate keys
    */
   static async updateValue<Value>(
     registry: RegistryRef,
@@ -227,11 +250,13 @@ export class Registry {
   }
 
   /**
-   * Calls `fn` with the entries under a key, if there are any: publish and subscribe in one line.
+   * Calls `fn` in the caller with the entries under a key, if there are any. Use it for publish/subscribe.
    *
    * ```ts
    * await Registry.dispatch('topics', 'news', (entries) => entries.forEach(({ pid }) => send(pid, 'hello')));
    * ```
+   *
+   * Source: Elixir 1.14, `Registry.dispatch/4`.
    */
   static async dispatch(
     registry: RegistryRef,
@@ -244,8 +269,8 @@ export class Registry {
   }
 
   /**
-   * Ends the registry, and with it the processes that are registered with it and do not trap exits, with the reason
-   * `shutdown`. The caller's own entries are taken out first.
+   * Stops the registry. Registered processes that do not trap exits then exit with `shutdown`. The caller is
+   * unregistered first, so it keeps running.
    *
    * ```ts
    * await Registry.stop('rooms');
@@ -260,7 +285,7 @@ export class Registry {
   }
 }
 
-/** Those of one process go one after the other: each reads what the one before wrote. */
+/** Serializes the updates of each process, so that an update reads what the previous update wrote. */
 const lastUpdates: WeakMap<Self, Promise<unknown>> = new WeakMap();
 
 async function update<Value>(
@@ -281,7 +306,7 @@ function nodeWhereis(registry: RegistryRef): Pid | undefined {
   return scheduler().whereis(typeof registry === 'string' ? nameAtom(registry) : registry);
 }
 
-/** From the table when it is on this thread, else by a call. */
+/** Reads the table directly if the registry is on this thread, and calls the registry otherwise. */
 function read<T>(
   registry: RegistryRef,
   options: CallerOptions | undefined,

@@ -1,19 +1,4 @@
-/**
- * A process that only keeps a state, read and changed by functions that run in it.
- *
- * ```ts
- * const counter = await Agent.startLink(() => 0);
- * await Agent.update(counter, (count) => count + 1);
- * await Agent.get(counter, (count) => count); // 1
- * ```
- *
- * Functions may be async; while one is awaited the agent does nothing else. What they return is copied to the caller. A
- * function that throws, or whose result cannot be sent, ends the agent. An agent on another thread or node cannot be
- * handed a function: there use `{ module, exported, args }`, called with the state first. On another node it must be
- * registered, in `modules` of `LocalNode.start`; any other is refused with `notsup`, and is not loaded.
- *
- * Source: Elixir 1.14, Agent.
- */
+/** `Agent`: a server that holds a state and runs the functions that callers send to it. */
 import {
   copyTerm,
   definedOf,
@@ -43,18 +28,18 @@ import { stopServer } from './system.ts';
 
 declare const stateType: unique symbol;
 
-/** An agent's pid that knows the type of its state. */
+/** The pid of an agent, typed with the agent's state. */
 export type AgentPid<State> = Pid & { readonly [stateType]: State };
-/** Whom to ask; a name does not know its state's type, which then follows from the function. */
+/** The pid or name of an agent. For a name, the state type is inferred from the function that you pass. */
 export type AgentRef<State> =
   (Pid & { readonly [stateType]?: State }) | Exclude<DirectRef, Pid> | Self | ViaName | GlobalName;
-/** What runs in the agent. */
+/** A function that the agent calls with its state. `{ module, exported, args }` is called as `fn(state, ...args)`. */
 export type AgentFunction<State, Result> = ((state: State) => MaybePromise<Result>) | ModuleStart;
 
 const GET: Atom = nameAtom('get');
 const UPDATE: Atom = nameAtom('update');
 const GET_AND_UPDATE: Atom = nameAtom('get_and_update');
-/** The answer to a function that stayed behind: who asks by a name may not know that the agent is elsewhere. */
+/** The reply to a request whose function could not be sent, because the name resolved to another thread or node. */
 const ELSEWHERE: Atom = nameAtom('$agent_elsewhere');
 /** The reply to a request from another node that names a function which is not registered on this node. */
 const NOT_REGISTERED: Atom = nameAtom('$agent_not_registered');
@@ -132,45 +117,61 @@ function resolveFunction(self: Self, sent: unknown): AnyFunction | Atom {
 }
 
 /**
- * A process that only keeps a state, read and changed by functions that run in it.
+ * A process that holds a state. Callers read and change the state with functions that run in the agent.
  *
  * ```ts
  * const counter = await Agent.startLink(() => 0);
  * await Agent.update(counter, (count) => count + 1);
+ * await Agent.get(counter, (count) => count); // 1
  * ```
+ *
+ * A function may be async, and the agent handles nothing else until it finishes. Its result is copied to the caller. If
+ * the function throws or its result cannot be sent, the agent exits.
+ *
+ * A function cannot be sent to another thread or node, so pass `{ module, exported, args }` instead. For an agent on
+ * another node, that node must list the function in the `modules` option of `LocalNode.start`. Otherwise the request is
+ * refused with `notsup`, no module is loaded, and the agent keeps its state.
+ *
+ * Source: Elixir 1.14, `Agent`.
  */
 export class Agent {
   /**
-   * Starts an agent, linked to the caller, whose state is what `create` returns. Resolves to its pid when `create` is
-   * done; from outside any process it has no link.
+   * Starts an agent whose initial state is the result of `create`, and resolves to its pid. The agent runs on the
+   * caller's thread and is linked to the caller. Outside a process, no link is created.
    *
    * ```ts
    * const counter = await Agent.startLink(() => 0, { name: 'counter' });
    * ```
    *
-   * @throws StartError (rejects)
+   * Source: Elixir 1.14, `Agent.start_link/2`.
+   *
+   * @throws StartError (rejects) `already_started`, `timeout`, or `start_failed` if `create` throws
    */
   static startLink<State>(create: () => MaybePromise<State>, options?: StartOptions): Promise<AgentPid<State>> {
     return startAgent(create, options, true);
   }
 
   /**
-   * As `startLink`, without link.
+   * Like `startLink`, but without a link.
    *
    * ```ts
    * const counter = await Agent.start(() => 0);
    * ```
+   *
+   * Source: Elixir 1.14, `Agent.start/2`.
    */
   static start<State>(create: () => MaybePromise<State>, options?: StartOptions): Promise<AgentPid<State>> {
     return startAgent(create, options, false);
   }
 
   /**
-   * The spec of an agent as a child.
+   * Returns the child spec of an agent. The default id is `Agent`. Each restart calls `create` again.
    *
    * ```ts
    * const children = [Agent.childSpec(() => 0, { name: 'counter' })];
    * ```
+   *
+   * Source: Elixir 1.14, `Agent.child_spec/1`.
    */
   static childSpec<State>(
     create: () => MaybePromise<State>,
@@ -180,14 +181,16 @@ export class Agent {
   }
 
   /**
-   * What `fn` makes of the state. Rejects with a CallError: `timeout` after `timeoutMs` (5000 by default),
-   * `noconnection` when the node is lost; it may have been done all the same.
+   * Resolves to `fn(state)`. The default timeout is 5000 ms.
    *
    * ```ts
    * const count = await Agent.get('counter', (count: number) => count);
    * ```
    *
-   * @throws CallError (rejects)
+   * Source: Elixir 1.14, `Agent.get/3`.
+   *
+   * @throws CallError (rejects) as `GenServer.call` does
+   * @throws (rejects) `badarg` if a function would have to leave its thread; `notsup` for an unregistered module
    */
   static get<State, Result>(
     agent: AgentRef<State>,
@@ -198,14 +201,17 @@ export class Agent {
   }
 
   /**
-   * `fn` makes the new state. Rejects with a CallError: `timeout` after `timeoutMs` (5000 by default), `noconnection`
-   * when the node is lost; it may have been done all the same.
+   * Replaces the state with `fn(state)`. The default timeout is 5000 ms. After `timeout` or `noconnection`, the update
+   * may still be applied.
    *
    * ```ts
    * await Agent.update('counter', (count: number) => count + 1);
    * ```
    *
-   * @throws CallError (rejects)
+   * Source: Elixir 1.14, `Agent.update/3`.
+   *
+   * @throws CallError (rejects) as `GenServer.call` does
+   * @throws (rejects) `badarg` if a function would have to leave its thread; `notsup` for an unregistered module
    */
   static async update<State>(
     agent: AgentRef<State>,
@@ -216,14 +222,17 @@ export class Agent {
   }
 
   /**
-   * `fn` returns `[result, new state]`. Rejects with a CallError: `timeout` after `timeoutMs` (5000 by default),
-   * `noconnection` when the node is lost; it may have been done all the same.
+   * Reads and updates the state in one step. `fn` returns `[result, newState]`, and the call resolves to `result`. The
+   * default timeout is 5000 ms. After `timeout` or `noconnection`, the update may still be applied.
    *
    * ```ts
    * const before = await Agent.getAndUpdate('counter', (count: number) => [count, count + 1]);
    * ```
    *
-   * @throws CallError (rejects)
+   * Source: Elixir 1.14, `Agent.get_and_update/3`.
+   *
+   * @throws CallError (rejects) as `GenServer.call` does
+   * @throws (rejects) `badarg` if a function would have to leave its thread; `notsup` for an unregistered module
    */
   static getAndUpdate<State, Result>(
     agent: AgentRef<State>,
@@ -234,22 +243,29 @@ export class Agent {
   }
 
   /**
-   * As `update`, without waiting. Never fails for want of an agent. It may be lost with the agent or its node.
+   * Like `update`, but does not wait. The update is silently lost if the agent does not exist or its node is
+   * unreachable. If the agent refuses the function, the error is logged on the agent's node.
    *
    * ```ts
    * Agent.cast('counter', (count: number) => count + 1);
    * ```
+   *
+   * Source: Elixir 1.14, `Agent.cast/2`.
    */
   static cast<State>(agent: AgentRef<State>, fn: AgentFunction<State, State>, options?: CallerOptions): void {
     withCaller(options, 'Agent.cast', undefined, (self) => castServer(self, agent, packFunction(self, agent, fn)));
   }
 
   /**
-   * Ends it and resolves when it is gone. Rejects with a CallError: `noproc`, `timeout` (it ends later), `exit`.
+   * Stops the agent with `reason` (default: `normal`), and resolves when it has exited. There is no timeout by default.
    *
    * ```ts
    * await Agent.stop(counter);
    * ```
+   *
+   * Source: Elixir 1.14, `Agent.stop/3`.
+   *
+   * @throws CallError (rejects) as `GenServer.stop` does
    */
   static stop(agent: AgentRef<unknown>, reason?: unknown, options?: CallOptions): Promise<void> {
     return inProcess(options, 'Agent.stop', CALL_OPTIONS, (self) =>
@@ -288,7 +304,7 @@ function packFunction(self: Self, agent: ServerRef, fn: AgentFunction<never, unk
     return new NodeLocal(copyTerm(fn));
   }
   const target = resolveServer(self, agent);
-  // the call asks again, and tells of a registry that fails
+  // The call repeats the lookup and reports a failure of the registry.
   if (target instanceof Promise) target.catch(() => undefined);
   return target instanceof Promise || placeOfTarget(self, target) === 'thread' ? new NodeLocal(fn) : refuseFunction();
 }

@@ -1,6 +1,6 @@
 /**
- * What the classes of servers and of state machines have in common: how they are started and stopped, cast to and
- * answered. Typed from the class on, by the `~types` that it names.
+ * The base class of `GenServer` and `GenStateMachine`, with the static methods to start, stop, cast and reply. The
+ * methods infer their types from the `~types` field of the class.
  */
 import { otpError } from '../errors.ts';
 import type { Self } from '../../runtime/index.ts';
@@ -22,8 +22,12 @@ import { startClass, startMonitored, type Monitored, type RunnableClass } from '
 import { pidOf, START_OPTIONS, type StartArguments, type StartOptions } from '../start/start.ts';
 import { stopServer } from './system.ts';
 
+/** The options of a function that waits for a reply. */
 export interface CallOptions extends CallerOptions {
-  /** How long to wait for the reply; default 5000 (of a state machine: for ever), Infinity for ever. */
+  /**
+   * How long to wait, in milliseconds, or `Infinity`. The default is 5000 for `GenServer.call` and the `Agent`
+   * requests. The other functions have no timeout by default.
+   */
   readonly timeoutMs?: number;
 }
 
@@ -31,7 +35,7 @@ export interface AnyBehaviour {
   readonly '~types': ServerTypes<AnyCall, unknown, unknown>;
 }
 
-/** A class of servers or machines: constructed without arguments, once per process. */
+/** A server or state machine class. Each process constructs one instance, without arguments. */
 export interface BehaviourClass<B extends AnyBehaviour = AnyBehaviour> extends RunnableClass {
   new (): B;
 }
@@ -39,28 +43,32 @@ export interface BehaviourClass<B extends AnyBehaviour = AnyBehaviour> extends R
 export type InstanceOf<T> = T extends new () => infer B ? B : AnyBehaviour;
 
 export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
-  /** @internal names the types for inference; nothing at run time */
+  /** @internal Carries the types for inference. It does not exist at run time. */
   declare readonly '~types': ServerTypes<Requests, Cast, InitArgs>;
   #self: Self | null = null;
 
-  /** Its own process. */
+  /** The process that this instance runs in. It is available from `init` onward, but not in the constructor. */
   protected get self(): Self {
     if (this.#self !== null) return this.#self;
     throw otpError('self_in_constructor', { server: this.constructor.name });
   }
 
-  /** @internal says which process an instance runs in */
+  /** @internal Binds an instance to its process. */
   static enter(instance: Behaviour<AnyCall, unknown, unknown>, self: Self): void {
     instance.#self = self;
   }
 
   /**
-   * The spec as a child of a supervisor. Its id is the name of the class unless the options say otherwise.
-   * Without `thread` each restart gets the very same `args`, not a copy: `init` must not make them its state to change.
+   * Returns a child spec that starts this class with `args`. The default id is the name of the class.
+   *
+   * Unless the child runs on another thread or node, `args` is not copied, and every restart gets the same object.
+   * `init` should therefore copy any part of `args` that the server will mutate.
    *
    * ```ts
    * const children = [Counter.childSpec(0, { name: 'counter', restart: 'transient' })];
    * ```
+   *
+   * Source: Elixir 1.14, the `child_spec/1` that `use GenServer` defines.
    */
   static childSpec<T extends BehaviourClass>(
     this: T,
@@ -71,14 +79,16 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   }
 
   /**
-   * Starts one linked to the caller and resolves when its init has returned. From outside any process: as `start`.
+   * Starts a process that is linked to the caller, and resolves to its pid when `init(args)` has returned. If `init`
+   * fails, the link also ends a caller that does not trap exits. Outside a process, no link is created.
    *
    * ```ts
    * const counter = await Counter.startLink(0, { name: 'counter' });
    * ```
    *
-   * @throws StartError (rejects): `already_started`, `ignore`, `timeout`, `start_failed`. The link works too: a caller
-   * that does not trap exits ends with the reason when init fails.
+   * Source: OTP 25, `gen_server:start_link/4`.
+   *
+   * @throws StartError (rejects) `already_started`, `ignore`, `timeout`, `start_failed`
    */
   static startLink<T extends BehaviourClass>(
     this: T,
@@ -88,11 +98,13 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   }
 
   /**
-   * As `startLink`, without link.
+   * Like `startLink`, but without a link.
    *
    * ```ts
    * const counter = await Counter.start(0, { timeoutMs: 1000 });
    * ```
+   *
+   * Source: OTP 25, `gen_server:start/4`.
    */
   static start<T extends BehaviourClass>(
     this: T,
@@ -102,15 +114,17 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   }
 
   /**
-   * As `start`, with a monitor that the caller holds from before it could end: its DOWN has its own reason. Only in a
-   * process.
+   * Like `start`, but the caller also monitors the process. The monitor is in place from the start, so its DOWN message
+   * always has the real exit reason.
    *
    * ```ts
    * const { pid, ref } = await Counter.startMonitor(0);
    * const down = await self.receive(isDown(ref));
    * ```
    *
-   * @throws StartError (rejects), `badarg`
+   * Source: OTP 25, `gen_server:start_monitor/4`.
+   *
+   * @throws StartError (rejects) as `startLink` does; `badarg` outside a process
    */
   static startMonitor<T extends BehaviourClass>(
     this: T,
@@ -121,13 +135,16 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   }
 
   /**
-   * Sends what is not answered. Never fails for want of a receiver. It may be lost with the server or its node.
+   * Sends a message without waiting for a reply. The message is silently lost if the server does not exist or its node
+   * is unreachable.
    *
    * ```ts
    * Counter.cast(counter, 'reset');
    * ```
    *
-   * @throws `not_sendable`
+   * Source: OTP 25, `gen_server:cast/2`.
+   *
+   * @throws `not_sendable` if the message is not a term
    */
   static cast<T, Ref extends ServerRef>(
     this: T,
@@ -139,27 +156,34 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   }
 
   /**
-   * Answers a call that its callback did not answer; from any process. In a machine itself, `Action.reply` does. Who
-   * has given up, or whose node is lost, gets nothing.
+   * Sends a deferred reply to a call. Any process may send it. The reply is dropped if the caller has timed out or its
+   * node is unreachable. In the callbacks of a state machine, use `Action.reply`.
    *
    * ```ts
    * GenServer.reply(from, 42);
    * ```
+   *
+   * Source: OTP 25, `gen_server:reply/2`.
    */
   static reply<Reply>(from: From<Reply>, reply: Reply, options?: CallerOptions): void {
     withCaller(options, 'GenServer.reply', reply, (self, sent) => replyTo(self, from, sent));
   }
 
   /**
-   * Tells one to stop with `reason` (default `normal`), after what is in its mailbox, and resolves when it has ended.
-   * What is sent before that may still come first.
+   * Stops a server with `reason` (default: `normal`), and resolves when it has exited. The server first handles the
+   * messages that are already in its mailbox, and then runs `terminate`. There is no timeout by default.
    *
    * ```ts
    * await Counter.stop(counter, undefined, { timeoutMs: 1000 });
    * ```
    *
-   * @throws CallError (rejects): `noproc`; `timeout`: it will stop when it gets there; `exit`: it ended with another
-   * reason; `calling_self`: a server ends itself by what its callback returns
+   * Source: OTP 25, `gen_server:stop/3`.
+   *
+   * @throws CallError (rejects) with one of these codes:
+   * - `noproc`: the server does not exist.
+   * - `timeout`: the server has not exited yet. It still stops when it reaches the request.
+   * - `exit`: the server exited with a different reason, or its node was lost.
+   * - `calling_self`: a server must stop itself by returning `Next.stop`.
    */
   static stop(server: ServerRef, reason?: unknown, options?: CallOptions): Promise<void> {
     return inProcess(options, 'GenServer.stop', CALL_OPTIONS, (self) =>

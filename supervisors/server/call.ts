@@ -1,10 +1,10 @@
 /**
- * Request and reply: `{'$gen_call', {From, [alias | Ref]}, Request}` answered by `{[alias | Ref], Reply}`. Each call
- * monitors the server, and the monitor's reference is an alias that ends with the reply, the DOWN or the deadline: no
- * late reply can arrive.
+ * The call and cast protocol of `gen_server`. The request is `{'$gen_call', {From, [alias | Ref]}, Request}`, and the
+ * reply is `{[alias | Ref], Reply}`. Each call monitors the server. The monitor's reference is an alias that is removed
+ * by the reply, the DOWN or the timeout, so a late reply is never delivered.
  *
- * A call that gets no reply rejects with a `CallError` that carries the caller's exit reason as OTP has it, `{Why,
- * {gen_server, call, Args}}`.
+ * A call that gets no reply rejects with a `CallError`, which carries OTP's exit reason
+ * `{Why, {gen_server, call, Args}}`.
  */
 import {
   Exit,
@@ -63,7 +63,7 @@ import {
 } from '../start/names.ts';
 
 export const CALL_TIMEOUT_MS = 5000;
-/** Of a name whose processes all end as soon as they have started. */
+/** Limits the retries for a name whose processes keep exiting right after they start. */
 const TRIES_MAX = 5;
 
 const ALIAS_HEAD: readonly unknown[] = [ALIAS];
@@ -71,7 +71,7 @@ export const CALLING_SELF: Atom = nameAtom('calling_self');
 const MODULE: Atom = nameAtom('gen_server');
 const CALL: Atom = nameAtom('call');
 
-/** What stands in the exit reason of a failed call: `{gen_server, call, Args}`, `{sys, terminate, Args}` ... */
+/** The function in the exit reason of a failed call, such as `{gen_server, call, Args}`. */
 export interface CalledFunction {
   readonly module: Atom;
   readonly fn: Atom;
@@ -79,8 +79,8 @@ export interface CalledFunction {
 }
 
 /**
- * Calls `server` from the process `self` and resolves to its reply. `timeoutMs` undefined: 5000, and the exit reason
- * has no timeout in it.
+ * Calls `server` from the process `self` and resolves to the reply. Without `timeoutMs`, the timeout is 5000 ms and is
+ * omitted from the exit reason.
  *
  * @throws CallError (rejects): `noproc`, `timeout`, `noconnection`, `calling_self`, `exit`
  */
@@ -96,13 +96,13 @@ export function callServer(self: Self, server: ServerRef, request: unknown, time
 export interface FailedRequest {
   readonly code: CallErrorCode;
   readonly why: unknown;
-  /** The time was up before it was known where to. */
+  /** The timeout expired before the name was resolved. */
   readonly isUnsent?: true;
 }
 
 type Fail = (failed: FailedRequest) => Error;
 
-/** One request with any label (`$gen_call`, `system`); `fail` makes the error from what went wrong. */
+/** Sends a request with the given label (`$gen_call` or `system`). `fail` creates the error if no reply arrives. */
 export function requestReply(
   self: Self,
   server: ServerRef,
@@ -130,7 +130,7 @@ function askServer(
     const target = resolveServer(self, server);
     if (!(target instanceof Promise) && !isRevived(server))
       return askTarget(self, target, label, request, timeoutMs, fail);
-    if (target instanceof Promise) target.catch(() => undefined); // also when the request cannot be sent
+    if (target instanceof Promise) target.catch(() => undefined); // Avoid an unhandled rejection if `copyTerm` throws.
     const copy = copyTerm(request);
     return askPatiently(self, server as ViaName | GlobalName, target, timeoutMs, fail, (pid, leftMs, failNow) =>
       askTarget(self, pid, label, copy, leftMs, failNow),
@@ -141,8 +141,8 @@ function askServer(
 }
 
 /**
- * For names that a registry needs long for, or gives to another process as soon as theirs has ended: whoever was too
- * late for the one asks the next. All of it in `timeoutMs`.
+ * Calls a name that resolves asynchronously, or that moves to a successor when its process exits. After `noproc`, the
+ * call is retried with the successor. The lookups and all attempts share `timeoutMs`.
  */
 async function askPatiently(
   self: Self,
@@ -158,14 +158,14 @@ async function askPatiently(
   const leftMs = (): number => Math.max(0, deadline - env.now());
   let next: DirectRef | undefined | Promise<Pid | undefined> = found;
   for (let triesLeft = TRIES_MAX; ; triesLeft--) {
-    // what waits for this to go on runs later than the `ask` below
+    // Later messages to this name wait for `release`. They resume asynchronously, so the `ask` below goes first.
     const release = next instanceof Promise ? holdLane(self, server) : null;
     let target: DirectRef | undefined;
     try {
       target = next instanceof Promise ? await inTime(env, next, leftMs(), fail) : next;
     } finally {
       release?.();
-      // as from any call that it was waiting in, a process that has ended does not come back
+      // A process that exited during the lookup must not resume, just as if it had been waiting for the reply.
       if (alive && !innerOf(self).alive) await new Promise(() => undefined);
     }
     let isGone = false;
@@ -181,7 +181,7 @@ async function askPatiently(
   }
 }
 
-/** A registry may need long to say who has a name: that counts too. */
+/** Applies the call's timeout to the name lookup. */
 function inTime<T>(env: Env, target: Promise<T>, timeoutMs: number, fail: Fail): Promise<T> {
   if (timeoutMs === Infinity) return target;
   return new Promise((resolve, reject) => {
@@ -204,7 +204,7 @@ function askTarget(
     if (isPid(target) && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
     const mark = innerOf(self).expectReply();
     const ref = sendRequestTo(self, target, label, request, true);
-    // Not an async function: a call costs one promise.
+    // This function is not async, so that a call allocates only one promise.
     return innerOf(self).receiveRead(mark, ref, timeoutMs, (answer) =>
       answer === null ? giveUp(self, ref, mark, target, fail) : readAnswer(answer as Tuple, target, fail),
     );
@@ -213,7 +213,7 @@ function askTarget(
   }
 }
 
-/** The time is up. The reply may have arrived between the deadline and the end of the alias. */
+/** Handles a timeout. A reply that arrived between the deadline and the removal of the alias is still used. */
 function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: Fail): unknown {
   const isUnanswered = self.demonitor(ref, { flush: true, info: true });
   const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
@@ -223,8 +223,8 @@ function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: F
 }
 
 /**
- * Sends the request under a fresh monitor with alias, and returns that reference. `isAwaited`: the caller waits for the
- * answer at once. `caller`: whom the server is to take it to be from.
+ * Sends the request with a new monitor and alias, and returns their reference. `isAwaited` means that the caller waits
+ * for the reply immediately. `caller` is the pid that the server sees in `From`.
  */
 export function sendRequestTo(
   self: Self,
@@ -256,7 +256,7 @@ function readAnswer(answer: Tuple, target: DirectRef, fail: (failed: FailedReque
   throw fail(describeDown(answer[4], target));
 }
 
-/** How a DOWN's reason reads to a caller. */
+/** Converts the reason of a DOWN message into a call failure. */
 export function describeDown(reason: unknown, target: DirectRef): FailedRequest {
   if (reason === Exit.noproc) return { code: 'noproc', why: reason };
   if (reason === Exit.noconnection) return { code: 'noconnection', why: tuple2(NODEDOWN, nodeOf(target)) };
@@ -268,7 +268,7 @@ function nodeOf(target: DirectRef): unknown {
   return isTuple(target) ? target[1] : undefined;
 }
 
-/** The pid of a local name, or undefined when nobody has it; other references as they are. */
+/** Resolves a local name to a pid, or to undefined if it is not registered. Other references are returned unchanged. */
 export function locate(self: Self, given: DirectRef | Self): DirectRef | undefined {
   const server = unwrapSelf(given);
   if (isPid(server)) return server;
@@ -286,7 +286,7 @@ function createNoServerError(given: unknown): QuorateError {
   );
 }
 
-/** As `locate`, for names that a registry keeps too. */
+/** Like `locate`, but also resolves `{ via }` and `{ global }` names. */
 export function resolveServer(self: Self, server: ServerRef): DirectRef | undefined | Promise<Pid | undefined> {
   if (isPid(server)) return server;
   return isKeptName(server) ? targetOfKept(self, server) : locate(self, server);
@@ -295,8 +295,8 @@ export function resolveServer(self: Self, server: ServerRef): DirectRef | undefi
 export type Place = 'thread' | 'node' | 'away';
 
 /**
- * Where a server is: on the caller's thread, on another of this node, or `away`, on another node. Who is not there
- * counts as here.
+ * Returns where a server runs: on the caller's `thread`, on another thread of this `node`, or `away` on another node. A
+ * server that does not exist counts as `thread`.
  */
 export function placeOfTarget(self: Self, target: DirectRef | undefined): Place {
   if (!isPid(target)) return isTuple(target) ? 'away' : 'thread';
@@ -304,18 +304,18 @@ export function placeOfTarget(self: Self, target: DirectRef | undefined): Place 
   return pidThread(target) === pidThread(self.pid) ? 'thread' : 'node';
 }
 
-/** A server reference as it stands in an exit reason: names are atoms. */
+/** Returns a server reference as it appears in an exit reason, where names are atoms. */
 export function serverTerm(server: ServerRef): unknown {
   if (isKeptName(server)) return keptTerm(server);
   return typeof server === 'string' ? nameAtom(server) : unwrapSelf(server);
 }
 
-/** A timeout as it stands in an exit reason. */
+/** Returns a timeout as it appears in an exit reason. */
 export function timeoutTerm(timeoutMs: number): unknown {
   return timeoutMs === Infinity ? INFINITY : timeoutMs;
 }
 
-/** The error of a failed call: its reason is `{Why, {Module, Function, Args}}`. */
+/** Creates the error of a failed call. Its exit reason is `{Why, {Module, Function, Args}}`. */
 export function createCallError(
   failed: FailedRequest,
   server: ServerRef,
@@ -327,8 +327,8 @@ export function createCallError(
 }
 
 /**
- * What people are told of a request that got no reply, and the error that it failed for as `cause`. `what`: of whom was
- * asked what.
+ * Creates the error of a request that got no reply. If the server failed with an Error, that becomes the `cause`.
+ * `what` names the operation and the server in the message.
  */
 export function createExitError(failed: FailedRequest, reason: unknown, what: string, timeoutMs: number): CallError {
   const { text, error } = explainReason(failed.why);
@@ -362,20 +362,17 @@ export function describeServer(server: ServerRef): string {
   return nameOf(isKeptName(server) && 'via' in server ? server.name : unwrapSelf(server));
 }
 
-/**
- * Sends `{'$gen_cast', Msg}`. Never fails for want of a receiver. What is sent may be lost with the receiver or its
- * node.
- */
+/** Sends `{'$gen_cast', Message}`. A missing server is not an error. */
 export function castServer(self: Self, server: ServerRef, message: unknown): void {
   if (isKeptName(server)) return sendToKept(self, server, tuple2(GEN_CAST, message));
   const target = locate(self, server);
-  // who follows is told the name
+  // With tracing enabled, send to the name, so that the span shows the name instead of the pid.
   if (target !== undefined) self.send(follower === null ? target : server, tuple2(GEN_CAST, message));
 }
 
 /**
- * Answers a call. `from` may come from any release of OTP: `{Pid, [alias | Ref]}`, `{Pid, [[alias | Ref] | _]}`, `{Pid,
- * Tag}`.
+ * Replies to a call. `from` may have the form of any OTP release: `{Pid, [alias | Ref]}`, `{Pid, [[alias | Ref] | _]}`
+ * or `{Pid, Tag}`.
  */
 export function replyTo(self: Self, from: From, reply: unknown): void {
   const tag = from[1];

@@ -1,34 +1,41 @@
 /**
- * What a server's callbacks take and return, and how a call's reply is known from its request. A server names its
- * requests as a union of `Call<Request, Reply>`; `call(server, request)` then finds the reply by the request's type.
- * Nothing here but `Outcome` exists at run time.
+ * The parameter and result types of server callbacks, and the types that derive a call's reply from its request. A
+ * server declares its calls as a union of `Call<Request, Reply>`. Only `Outcome` and `Next` exist at run time.
  */
 import { givenReason } from '../../runtime/internal.ts';
 import type { Pid, TupleOf, Self } from '../../runtime/index.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
 
-/** One kind of call: `Call<{ kind: 'get'; key: string }, number>`. Only a type. */
+/**
+ * Declares a request type and its reply type, such as `Call<{ kind: 'get'; key: string }, number>`. A server with
+ * several calls declares their union.
+ */
 export interface Call<Request, Reply> {
   readonly request: Request;
   readonly reply: Reply;
 }
 
+/** Any call, for use as a type constraint. */
 export type AnyCall = Call<unknown, unknown>;
 
+/** The union of the request types in `Calls`. */
 export type RequestOf<Calls extends AnyCall> = Calls['request'];
 
-/** Only so deep: a type may hold itself. */
+/** A deeply readonly `T`. The depth is limited, because `T` may be recursive. */
 type Frozen<T, Levels = [1, 2, 3, 4, 5]> = Levels extends [unknown, ...infer Below]
   ? T extends (...args: never[]) => unknown
     ? T
     : { readonly [K in keyof T]: T[K] | Frozen<T[K], Below> }
   : T;
 
-/** What a caller may give: arrays that he writes in place are inferred as readonly, and the server gets a copy. */
+/**
+ * The requests that a caller may pass. Array literals are inferred as readonly, which is safe because the server gets a
+ * copy.
+ */
 export type GivenRequest<Calls extends AnyCall> = Calls['request'] | Frozen<Calls['request']>;
 
-/** The reply to a request of type `Request`. */
+/** The reply type that `Calls` declares for a request of type `Request`. */
 export type ReplyTo<Calls extends AnyCall, Request> = Calls extends AnyCall
   ? Request extends GivenRequest<Calls>
     ? Calls['reply']
@@ -45,25 +52,25 @@ export type ReplyToAll<Calls extends AnyCall, Request> = (
 declare const replyType: unique symbol;
 declare const serverType: unique symbol;
 
-/** Who called: `{Pid, Tag}`. Keep it to answer later with `GenServer.reply(from, value)`. */
+/** Identifies the caller of a call: `{Pid, Tag}`. Keep it to reply later with `GenServer.reply(from, value)`. */
 export type From<Reply = unknown> = TupleOf<readonly [Pid, unknown]> & { readonly [replyType]?: Reply };
 
-/** A pid that knows which server it is: what `start` and `startLink` give. */
+/** A pid that is typed with its server class, as returned by `start` and `startLink`. */
 export type ServerPid<Server> = Pid & { readonly [serverType]: Server };
 
-/** A name that knows which server has it: what `Paxtor.name` gives for a class. */
+/** A name that is typed with its server class, as returned by `Paxtor.name`. */
 export type NameOfServer<Server> = ViaName & { readonly [serverType]: Server };
 
-/** A child spec that knows which server it starts: what `childSpec` of a class gives. */
+/** A child spec that is typed with its server class, as returned by `childSpec`. */
 export type SpecOfServer<Server> = ChildSpec & { readonly [serverType]: Server };
 
-/** Whom to call: a pid, a registered name of this node, `{Name, Node}`, or a name that a registry keeps. */
+/** The address of a server: a pid, a local name, `{Name, Node}`, or a `{ via }` or `{ global }` name. */
 export type ServerRef = DirectRef | Self | ViaName | GlobalName;
 
-/** The server that a typed pid stands for, else `Otherwise`. */
+/** The server class of a typed reference, or `Otherwise` if the reference is untyped. */
 export type ServerOf<Ref, Otherwise> = Ref extends { readonly [serverType]: infer Server } ? Server : Otherwise;
 
-/** The types that a behaviour's class names, for inference; nothing at run time. */
+/** The type parameters of a behavior class, for inference only. */
 export interface ServerTypes<Requests, Cast, InitArgs> {
   readonly calls: Requests;
   readonly cast: Cast;
@@ -79,14 +86,19 @@ export type CastsOf<Server> = Server extends { readonly '~types': ServerTypes<un
 export type ArgsOf<Server> = Server extends { readonly '~types': ServerTypes<unknown, unknown, infer A> } ? A : never;
 
 /**
- * What comes after a callback: a `handleInfo(timeout)` when no message came for so long, or `handleContinue` before any
- * message. Of both the time begins after `handleContinue`.
+ * Selects what a server does after a callback returns.
+ *
+ * - `{ timeoutMs }`: call `handleInfo` with the atom `timeout` if no message arrives within this many milliseconds.
+ * - `{ continue }`: call `handleContinue` with this value before the next message.
+ * - `{ hibernate: true }`: accepted for compatibility with OTP. It has no effect.
+ *
+ * If both `timeoutMs` and `continue` are given, the timeout starts after `handleContinue`.
  */
 export type After = { readonly timeoutMs: number } | { readonly continue: unknown } | { readonly hibernate: true };
 
 export type OutcomeKind = 'ok' | 'reply' | 'noreply' | 'stop' | 'stopReply' | 'stopInit' | 'ignore';
 
-/** What callbacks return; made by `Next`. One shape for all kinds, because each call makes one. */
+/** The result of a callback, created by `Next`. All kinds share one object shape, because every call allocates one. */
 export class Outcome<Kind extends OutcomeKind = OutcomeKind, State = unknown, Reply = unknown> {
   readonly kind: Kind;
   readonly state: State;
@@ -94,7 +106,7 @@ export class Outcome<Kind extends OutcomeKind = OutcomeKind, State = unknown, Re
   readonly reason: unknown;
   readonly after: After | undefined;
 
-  /** @internal use `Next` */
+  /** @internal Use `Next`. */
   constructor(kind: Kind, state: State, reply: Reply, reason: unknown, after: After | undefined) {
     this.kind = kind;
     this.state = state;
@@ -104,33 +116,44 @@ export class Outcome<Kind extends OutcomeKind = OutcomeKind, State = unknown, Re
   }
 }
 
-/** The outcome without its state and reply, for the server loop. */
+/** An outcome of any kind, as the server loop sees it. */
 export type AnyOutcome = Outcome;
 
+/** A value or a promise of that value. Every callback may be async. */
 export type MaybePromise<T> = T | Promise<T>;
 
+/** The result of `init`: `Next.ok`, `Next.ignore` or `Next.fail`. */
 export type InitResult<State> = Outcome<'ok', State, undefined> | Outcome<'ignore' | 'stopInit', undefined, undefined>;
 
+/** The result of `handleCall`: `Next.reply`, `Next.noreply`, `Next.stop` or `Next.stopReply`. */
 export type CallResult<State, Reply> =
   Outcome<'reply' | 'stopReply', State, Reply> | Outcome<'noreply' | 'stop', State, undefined>;
 
+/** The result of `handleCast`, `handleInfo` and `handleContinue`: `Next.noreply` or `Next.stop`. */
 export type CastResult<State> = Outcome<'noreply' | 'stop', State, undefined>;
 
-/** The results that callbacks return, as in `return Next.reply(value, state)`. */
+/**
+ * Creates the results of server callbacks, as in `return Next.reply(value, state)`.
+ *
+ * Source: OTP 25, the return values of the `gen_server` callbacks.
+ */
 export const Next: {
-  /** From `init`: the server runs. */
+  /** For `init`: starts the server with this state. */
   ok<State>(state: State, after?: After): Outcome<'ok', State, undefined>;
-  /** From `init`: no server and no error; `startLink` rejects with `ignore`, a supervisor goes on without it. */
+  /** For `init`: exits normally. `startLink` rejects with `ignore`, and a supervisor continues without the child. */
   ignore(): Outcome<'ignore', undefined, undefined>;
-  /** From `init`: the start fails with that reason. `terminate` is not called. */
+  /** For `init`: fails the start with this reason. `terminate` is not called. */
   fail(reason: unknown): Outcome<'stopInit', undefined, undefined>;
-  /** From `handleCall`: answers the caller. */
+  /**
+   * For `handleCall`: replies and continues with the new state. The compiler accepts any reply type of the server. To
+   * check the reply against one request, use `this.replyTo`.
+   */
   reply<State, Reply>(reply: Reply, state: State, after?: After): Outcome<'reply', State, Reply>;
-  /** No answer now; after a call, `GenServer.reply(from, value)` answers later. */
+  /** Continues with the new state. After a call, reply later with `GenServer.reply(from, value)`. */
   noreply<State>(state: State, after?: After): Outcome<'noreply', State, undefined>;
-  /** `terminate(reason, state)` runs, then the server exits with that reason. */
+  /** Runs `terminate(reason, state)` and then exits with this reason. */
   stop<State>(reason: unknown, state: State): Outcome<'stop', State, undefined>;
-  /** From `handleCall`: as `stop`, and answers the caller after `terminate`. */
+  /** For `handleCall`: like `stop`, but replies to the caller after `terminate`. */
   stopReply<State, Reply>(reason: unknown, reply: Reply, state: State): Outcome<'stopReply', State, Reply>;
 } = {
   ok: (state, after) => new Outcome('ok', state, undefined, undefined, after),

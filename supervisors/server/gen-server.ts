@@ -1,28 +1,10 @@
 /**
- * A server: a process that owns a state and answers calls and casts one at a time, after OTP's gen_server.
+ * The `GenServer` class: its callbacks, and the static methods that call a server. The loop is in server-process.ts.
  *
- * ```ts
- * type CounterCall = Call<'get', number> | Call<{ add: number }, number>;
- *
- * class Counter extends GenServer<number, CounterCall> {
- *   override init(): InitResult<number> {
- *     return Next.ok(0);
- *   }
- *   override handleCall(request: RequestOf<CounterCall>, _from: From, count: number): CallResult<number, number> {
- *     if (request === 'get') return Next.reply(count, count);
- *     return Next.reply(count + request.add, count + request.add);
- *   }
- * }
- *
- * const counter = await Counter.startLink();
- * await GenServer.call(counter, { add: 2 }); // number
- * ```
- *
- * Callbacks may be async; while one is awaited the server handles nothing else. The state goes in and comes out of
- * callbacks: what a callback that failed had in mind is lost. Calls wait 5 s by default and end with the server, so do
- * not call yourself, and answer later (`Next.noreply`, then `GenServer.reply`) when an answer takes long.
- *
- * Source: OTP 25, gen_server(3).
+ * Invariants:
+ * - A server runs one callback at a time, and awaits an async callback before it takes the next message.
+ * - The loop replaces the state only with the result of a callback, or on `replaceState`.
+ * - A call that has timed out never receives its reply.
  */
 import { givingWay, nameAtom, ProcessError, type OptionNames } from '../../runtime/internal.ts';
 import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
@@ -61,22 +43,43 @@ import type { MultiCallResult, RequestId, Response } from './request.ts';
 import { runServer } from './server-process.ts';
 import type { Starter } from '../start/start.ts';
 
+/** Any server instance, for use as a type constraint. */
 export type AnyServer = GenServer<unknown, AnyCall, unknown, unknown, unknown>;
 
-/** A server class: constructed without arguments, once per process. */
+/** A server class. Each process constructs one instance, without arguments. */
 export type ServerClass<Server extends AnyServer = AnyServer> = BehaviourClass<Server>;
 
 /**
- * A server: a process that owns a state and answers calls and casts one at a time.
+ * A process that owns a state and handles calls and casts one at a time. Extend this class and override its callbacks.
  *
  * ```ts
- * class Echo extends GenServer {
- *   override handleCall(request: unknown, _from: From, state: unknown): CallResult<unknown, unknown> {
- *     return Next.reply(request, state);
+ * type CounterCall = Call<'isZero', boolean> | Call<{ add: number }, number>;
+ *
+ * class Counter extends GenServer<number, CounterCall> {
+ *   override init() {
+ *     return Next.ok(0);
+ *   }
+ *   override handleCall(request: RequestOf<CounterCall>, _from: From, count: number) {
+ *     if (request === 'isZero') return this.replyTo(request, count === 0, count);
+ *     return this.replyTo(request, count + request.add, count + request.add);
  *   }
  * }
- * const echo = await Echo.start();
+ *
+ * const counter = await Counter.startLink();
+ * const total: number = await GenServer.call(counter, { add: 2 });
  * ```
+ *
+ * Each callback receives the state and returns the next state. A callback may be async, and the server handles nothing
+ * else until it finishes. For slow work, return `Next.noreply` and reply later with `GenServer.reply`. If a callback
+ * throws an Error, the server runs `terminate` and exits.
+ *
+ * Source: OTP 25, `gen_server`.
+ *
+ * @typeParam State - The state of the server.
+ * @typeParam Requests - A union of `Call<Request, Reply>`.
+ * @typeParam Cast - The messages of `handleCast`.
+ * @typeParam Info - The messages of `handleInfo`.
+ * @typeParam InitArgs - The argument of `init`.
  */
 export class GenServer<
   State = unknown,
@@ -85,11 +88,21 @@ export class GenServer<
   Info = unknown,
   InitArgs = void,
 > extends Behaviour<Requests, Cast, InitArgs> {
-  /** Called first, in the new process. The starter waits for it. */
+  /**
+   * Runs first in the new process and returns the initial state. The start waits for it. The default state is
+   * undefined.
+   *
+   * Source: OTP 25, the `init/1` callback of `gen_server`.
+   */
   init(_args: InitArgs): MaybePromise<InitResult<State>> {
     return Next.ok(undefined as State);
   }
 
+  /**
+   * Handles a call. By default, the server exits with an error.
+   *
+   * Source: OTP 25, the `handle_call/3` callback of `gen_server`.
+   */
   handleCall(
     request: RequestOf<Requests>,
     _from: From<Requests['reply']>,
@@ -98,20 +111,39 @@ export class GenServer<
     throw notImplemented(this, 'handleCall', request);
   }
 
+  /**
+   * Handles a cast. By default, the server exits with an error.
+   *
+   * Source: OTP 25, the `handle_cast/2` callback of `gen_server`.
+   */
   handleCast(message: Cast, _state: State): MaybePromise<CastResult<State>> {
     throw notImplemented(this, 'handleCast', message);
   }
 
-  /** Any other message; the atom `timeout` when a `timeoutMs` has passed. Without it they are dropped. */
+  /**
+   * Handles any other message, including the atom `timeout` after `{ timeoutMs }`. By default, the message is dropped.
+   *
+   * Source: OTP 25, the `handle_info/2` callback of `gen_server`.
+   */
   handleInfo(_message: Info, state: State): MaybePromise<CastResult<State>> {
     return Next.noreply(state);
   }
 
+  /**
+   * Runs before the next message if a callback returned `{ continue }`. By default, the server exits with an error.
+   *
+   * Source: OTP 25, the `handle_continue/2` callback of `gen_server`.
+   */
   handleContinue(term: unknown, _state: State): MaybePromise<CastResult<State>> {
     throw notImplemented(this, 'handleContinue', term);
   }
 
-  /** The server is about to end. Not called when it is killed, or does not trap exits and a linked process ends. */
+  /**
+   * Runs before the server exits. It does not run if the server is killed, or if an exit signal ends a server that does
+   * not trap exits. To run it on a supervisor's shutdown, call `this.self.trapExit(true)` in `init`.
+   *
+   * Source: OTP 25, the `terminate/2` callback of `gen_server`.
+   */
   terminate(_reason: unknown, _state: State): unknown {
     return undefined;
   }
@@ -141,7 +173,7 @@ export class GenServer<
     return Next.reply(reply, state, after);
   }
 
-  /** @internal runs an instance in the process `self`, which was made for it */
+  /** @internal Runs an instance in the new process `self`. */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     const server = new this<unknown, AnyCall, unknown, unknown, unknown>();
     Behaviour.enter(server, self);
@@ -149,11 +181,14 @@ export class GenServer<
   }
 
   /**
-   * The process that a reference stands for on this node; undefined when nobody has the name.
+   * Resolves a server reference to a pid. The result is undefined for an unregistered name, and for `{Name, Node}` with
+   * another node.
    *
    * ```ts
    * const pid = await GenServer.whereis('counter');
    * ```
+   *
+   * Source: Elixir 1.14, `GenServer.whereis/1`.
    */
   static whereis(server: ServerRef, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'GenServer.whereis', CALLER_OPTIONS, async (self) => {
@@ -163,15 +198,18 @@ export class GenServer<
   }
 
   /**
-   * Sends a request and resolves to the reply. The reply's type follows from the server (a typed pid, or the class this
-   * is called on) and the request. After `timeout`, `noconnection` and `exit` the server may have acted on the request.
+   * Sends a request and resolves to the reply. The default timeout is 5000 ms. The reply type is inferred from the
+   * request and from a typed pid or the class that you call this method on.
+   *
+   * After `timeout`, `noconnection` and `exit`, the server may have handled the request.
    *
    * ```ts
    * const count = await Counter.call(counter, 'get', { timeoutMs: 1000 });
    * ```
    *
-   * @throws CallError (rejects): `noproc`, `timeout`, `noconnection` (the server's node was lost), `calling_self`,
-   * `exit` (it ended first)
+   * Source: OTP 25, `gen_server:call/3`.
+   *
+   * @throws CallError (rejects) `noproc`, `timeout`, `noconnection`, `calling_self`, `exit`
    */
   static override call<
     T,
@@ -194,14 +232,20 @@ export class GenServer<
   }
 
   /**
-   * Sends a request whose response is fetched later with `receiveResponse`, in the same process. Several may be
-   * outstanding, in any order; a `RequestCollection` keeps them. Who has a `{ via }` or `{ global }` name has to answer
-   * as `reply` does, not by a message to the caller's pid.
+   * Sends a request without waiting. The same process fetches the response later with `receiveResponse`. Several
+   * requests may be outstanding, and a `RequestCollection` can track them.
+   *
+   * A process that is addressed by a `{ via }` or `{ global }` name must reply as `GenServer.reply` does, and not by a
+   * message to the caller's pid.
    *
    * ```ts
    * const id = Counter.sendRequest(counter, 'get');
    * const response = await GenServer.receiveResponse(id);
    * ```
+   *
+   * Source: OTP 25, `gen_server:send_request/2`.
+   *
+   * @throws `badarg` outside a process; `not_sendable` if the request is not a term
    */
   static sendRequest<T, Ref extends ServerRef, const Request extends GivenRequest<Calls<ServerOf<Ref, InstanceOf<T>>>>>(
     this: T,
@@ -214,12 +258,14 @@ export class GenServer<
   }
 
   /**
-   * The response to a request; undefined after `timeoutMs` (default: for ever), and the request is given up. A server
-   * that ends, or whose node is lost, is a response too. Unlike `call` it looks through the whole mailbox.
+   * Waits for the response to `sendRequest`. If the server exits or its node is lost, the response has the kind
+   * `failed`. On timeout, the request is abandoned and the result is undefined. There is no timeout by default.
    *
    * ```ts
    * const response = await GenServer.receiveResponse(id, { timeoutMs: 1000 });
    * ```
+   *
+   * Source: OTP 25, `gen_server:receive_response/2`.
    */
   static receiveResponse<Reply>(id: RequestId<Reply>, options?: CallOptions): Promise<Response<Reply> | undefined> {
     const self = requireCaller(options, 'GenServer.receiveResponse', CALL_OPTIONS);
@@ -227,11 +273,13 @@ export class GenServer<
   }
 
   /**
-   * As `receiveResponse`, but a request that has no response yet goes on and can be asked for again.
+   * Like `receiveResponse`, but a timeout does not abandon the request, so you can wait for it again.
    *
    * ```ts
    * while ((await GenServer.waitResponse(id, { timeoutMs: 1000 })) === undefined) console.log('still waiting');
    * ```
+   *
+   * Source: OTP 25, `gen_server:wait_response/2`.
    */
   static waitResponse<Reply>(id: RequestId<Reply>, options?: CallOptions): Promise<Response<Reply> | undefined> {
     const self = requireCaller(options, 'GenServer.waitResponse', CALL_OPTIONS);
@@ -239,12 +287,14 @@ export class GenServer<
   }
 
   /**
-   * Calls the server of that name on each node (default: this one and all that it is connected to), all at once within
-   * one `timeoutMs` (default: for ever). Nodes without an answer are in `bad`; late answers never show.
+   * Calls the server with this name on each of `nodes` concurrently. The default is this node and all connected nodes.
+   * There is no timeout by default. Nodes that do not reply are listed in `bad`, and late replies are dropped.
    *
    * ```ts
    * const { replies, bad } = await Counter.multiCall('counter', 'get', { timeoutMs: 1000 });
    * ```
+   *
+   * Source: OTP 25, `gen_server:multi_call/4`.
    */
   static multiCall<T, const Request extends GivenRequest<Calls<InstanceOf<T>>>>(
     this: T,
@@ -261,12 +311,14 @@ export class GenServer<
   }
 
   /**
-   * Casts to the server of that name on each node (default: this one and all that it is connected to). Lost where there
-   * is none.
+   * Casts to the server with this name on each of `nodes`. The default is this node and all connected nodes. Nodes that
+   * are unreachable or have no such server are ignored.
    *
    * ```ts
    * Counter.abcast('counter', 'reset');
    * ```
+   *
+   * Source: OTP 25, `gen_server:abcast/3`.
    */
   static abcast<T>(
     this: T,

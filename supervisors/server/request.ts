@@ -1,6 +1,6 @@
 /**
- * Calls whose reply is fetched later: `sendRequest` now, `receiveResponse` when it suits, several outstanding at once;
- * and calls of one name on many nodes. Each request has its own monitor and alias, as a call has.
+ * Asynchronous requests (`sendRequest` and `receiveResponse`), and calls to one name on many nodes. Like a call, each
+ * request has its own monitor and alias.
  */
 import { otpError } from '../errors.ts';
 import {
@@ -24,18 +24,21 @@ const GIVE_UP: Atom = nameAtom('$giveUp');
 
 declare const replyType: unique symbol;
 
-/** A request that is under way. Only the process that sent it can fetch its response. */
+/** Identifies a request from `GenServer.sendRequest`. Only the process that sent it can fetch the response. */
 export interface RequestId<Reply = unknown> {
-  /** Null when there was nobody to send it to. */
+  /** The reference that tags the response. Null if the server's name was not registered. */
   readonly ref: Ref | null;
-  /** The server as it was named. */
+  /** The pid or name that the request was sent to. */
   readonly server: unknown;
-  /** @internal a process of ours that stands for the server */
+  /** @internal The process that forwards the request once the name is resolved. */
   readonly relay?: Pid;
   readonly [replyType]?: Reply;
 }
 
-/** `failed`: the server ended or could not be reached; `server` is its pid, or its name if nobody had it. */
+/**
+ * The response to a request. `failed` means that the server exited or was unreachable. Its `server` is the pid of the
+ * server, or the name if no pid was known when the request was sent.
+ */
 export type Response<Reply = unknown> =
   | { readonly kind: 'reply'; readonly reply: Reply }
   | { readonly kind: 'failed'; readonly reason: unknown; readonly server: unknown };
@@ -43,8 +46,8 @@ export type Response<Reply = unknown> =
 export function sendRequestFrom(self: Self, server: ServerRef, request: unknown): RequestId {
   const target = resolveServer(self, server);
   if (target instanceof Promise) {
-    target.catch(() => undefined); // the relay ends with that
-    const copy = copyTerm(request); // throws before anything is held
+    target.catch(() => undefined); // The relay exits with this error.
+    const copy = copyTerm(request); // If this throws, the lane is not held yet.
     const onSent = holdLane(self, server as ViaName | GlobalName);
     const relay = self.spawn(keepFollowed((own) => relayRequest(own, self, target, onSent)));
     return { ref: sendRequestTo(self, relay, GEN_CALL, copy), server: serverTerm(server), relay };
@@ -54,8 +57,9 @@ export function sendRequestFrom(self: Self, server: ServerRef, request: unknown)
 }
 
 /**
- * Stands for a server whose registry does not answer at once, since a request has its monitor from the beginning:
- * passes one call on, and its answer back, or ends with the server's reason; or when nobody waits for that any more.
+ * Stands in for a server whose name resolves asynchronously, because a request needs a process to monitor immediately.
+ * It forwards one call and its reply, or exits with the server's reason. It also exits if the caller exits or abandons
+ * the request.
  */
 async function relayRequest(
   own: Self,
@@ -75,18 +79,21 @@ async function relayRequest(
   else own.exit(answer[4]);
 }
 
-/** Its reply never shows. */
+/** Abandons the request, so that its reply is never delivered. */
 function giveUp(self: Self, { ref, relay, server }: RequestId): void {
   if (ref !== null && !abandon(self, ref, server)) self.demonitor(ref, { flush: true });
   if (relay !== undefined) self.send(relay, GIVE_UP);
 }
 
 /**
- * The response that `message` is to that request, or undefined.
+ * Returns the response if `message` is the response to this request, and undefined otherwise. A server can use it in
+ * `handleInfo`.
  *
  * ```ts
  * const response = checkResponse(message, id);
  * ```
+ *
+ * Source: OTP 25, `gen_server:check_response/2`.
  */
 export function checkResponse<Reply>(message: unknown, id: RequestId<Reply>): Response<Reply> | undefined {
   if (id.ref === null || !isAnswerTo(id.ref, message)) return undefined;
@@ -94,7 +101,7 @@ export function checkResponse<Reply>(message: unknown, id: RequestId<Reply>): Re
   return { kind: 'failed', reason: message[4], server: id.relay === undefined ? message[3] : id.server };
 }
 
-/** Waits for the response; undefined when the time is up, and the request goes on. */
+/** Resolves to undefined on timeout. The request stays outstanding. */
 export async function waitResponseIn<Reply>(
   self: Self,
   id: RequestId<Reply>,
@@ -107,7 +114,7 @@ export async function waitResponseIn<Reply>(
   return answer === null ? undefined : checkResponse(answer, id);
 }
 
-/** As `waitResponseIn`, but when the time is up the request is given up: its reply never shows. */
+/** Like `waitResponseIn`, but abandons the request on timeout. */
 export async function receiveResponseIn<Reply>(
   self: Self,
   id: RequestId<Reply>,
@@ -120,22 +127,32 @@ export async function receiveResponseIn<Reply>(
 }
 
 /**
- * Requests under labels of the program's own, answered in any order.
+ * A set of labeled requests whose responses can be received in any order.
  *
  * ```ts
  * const requests = new RequestCollection();
  * ```
+ *
+ * Source: OTP 25, `gen_server:reqids_new/0`.
  */
 export class RequestCollection<Label = unknown, Reply = unknown> {
   readonly #requests = new Map<RequestId<Reply>, Label>();
   readonly #byRef = new Map<string, RequestId<Reply>>();
-  /** Those for which there was no server. */
+  /** The requests whose server name was not registered. */
   readonly #unsent = new Line<RequestId<Reply>>();
 
+  /** The number of requests in the collection. */
   get size(): number {
     return this.#requests.size;
   }
 
+  /**
+   * Adds a request with a label, which `next` returns with the response.
+   *
+   * Source: OTP 25, `gen_server:reqids_add/3`.
+   *
+   * @throws `badarg` if the request is already in the collection
+   */
   add(id: RequestId<Reply>, label: Label): void {
     if (this.#requests.has(id)) throw otpError('duplicate_request', {});
     this.#requests.set(id, label);
@@ -143,14 +160,20 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     else this.#byRef.set(id.ref.key, id);
   }
 
+  /** Returns the requests in the order in which they were added. */
   ids(): RequestId<Reply>[] {
     return [...this.#requests.keys()];
   }
 
   /**
-   * The next response to any of the requests, which leaves the collection unless `keep`; undefined when the time is up
-   * (`giveUp`: then all are given up), and at once when it is empty. It is a receive: a server awaits it in the
-   * callback, or gets `receive_pending`; and it hears nothing of a request that is also waited for by itself.
+   * Waits up to `timeoutMs` for the next response to any request, and removes that request unless `keep` is set.
+   * Resolves to undefined if the collection is empty or the timeout expires. With `giveUp`, a timeout abandons all
+   * requests.
+   *
+   * This is a receive. A server must await it inside a callback, or it rejects with `receive_pending`. It does not see
+   * the response to a request that is also awaited individually.
+   *
+   * Source: OTP 25, `gen_server:receive_response/3` and `gen_server:wait_response/3`.
    */
   async next(
     self: Self,
@@ -179,25 +202,27 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     const { first } = this.#unsent;
     if (first !== undefined)
       return { id: first, response: { kind: 'failed', reason: Exit.noproc, server: first.server } };
-    // not in this turn: who polls it would hold up the thread, and with that whoever is to add the next request
+    // Yield to the event loop. Otherwise a polling caller would block the code that adds the next request.
     if (this.size === 0)
       return new Promise((resolve) => innerOf(self).scheduler.env.yieldTurn(() => resolve(undefined)));
     const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
     const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
-    // not beside another receive, which would take what comes between two of these
+    // Use an exclusive receive. A concurrent receive would take the responses that arrive between two waits.
     const answer = await self.receive(isAny, { timeoutMs, otherwise: null });
     const id = idOf(answer);
     return id && { id, response: checkResponse(answer, id) as Response<Reply> };
   }
 }
 
+/** The result of `GenServer.multiCall`. */
 export interface MultiCallResult<Reply = unknown> {
+  /** The name and reply of each node that replied. */
   readonly replies: readonly (readonly [node: string, reply: Reply])[];
-  /** Nodes without that server, that are lost, or that did not answer in time. */
+  /** The nodes that have no such server, are unreachable, or did not reply in time. */
   readonly bad: readonly string[];
 }
 
-/** Calls the server of that name on each node. All are asked at once and share the time. */
+/** Calls the named server on all nodes concurrently, with a common timeout. */
 export async function multiCallFrom(
   self: Self,
   nodes: readonly Atom[],
@@ -217,7 +242,7 @@ export async function multiCallFrom(
   return { replies, bad };
 }
 
-/** Casts to the server of that name on each node. Never fails for want of one. */
+/** Casts to the named server on each node. A missing server is not an error. */
 export function abcastFrom(self: Self, nodes: readonly Atom[], name: Atom, message: unknown): void {
   for (const node of nodes) self.send(tuple2(name, node), tuple2(GEN_CAST, message));
 }

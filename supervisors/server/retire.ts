@@ -21,7 +21,7 @@ import { isRequest } from './call.ts';
 const RETIRE: Atom = nameAtom('$retire');
 export const RETIRING: Atom = nameAtom('$retiring');
 
-/** The call that the server was started for is still on its way. */
+/** The minimum time before the first use, because the call that caused the start may still be in flight. */
 const FIRST_USE_MS = 1000;
 
 /** With an `idleMs` of 0, the server retires as soon as it has handled the messages before this request. */
@@ -45,9 +45,9 @@ export function skipBacklog(self: Self, server: Pid): void {
   for (const message of process?.takeAll(isWork, null) ?? []) process?.deliver(message);
 }
 
-/** Counts the time for which a server has not been used. */
+/** Measures how long a server has been idle. */
 export class IdleTimer {
-  /** The request that the server handles when the time is up. */
+  /** The retire request that the server handles when the timer expires. */
   readonly message: unknown;
   readonly #env: Env;
   readonly #idleMs: number;

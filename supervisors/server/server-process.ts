@@ -46,7 +46,7 @@ import { Outcome, type After, type AnyOutcome, type From } from './gen-server-ty
 import { exitRetired, IdleTimer, refuseWaitingCalls, retireAfterMs, RETIRING } from './retire.ts';
 import { answerSystem, type SystemTarget } from './system.ts';
 
-/** What the loop needs of a server. */
+/** The callbacks that the loop runs. */
 export interface ServerCallbacks {
   init(args: unknown): unknown;
   handleCall(request: unknown, from: From, state: unknown): unknown;
@@ -55,23 +55,26 @@ export interface ServerCallbacks {
   handleContinue(term: unknown, state: unknown): unknown;
   terminate(reason: unknown, state: unknown): unknown;
   childPids?(): readonly Pid[];
-  /** What people are told that runs here; default: a server of the class's name. */
+  /** The name and kind that reports and process info show. Default: a server with the name of its class. */
   readonly face?: Face;
 }
 
 export interface Face extends Pick<ServerFace, 'name' | 'kind'> {
-  /** For the report of a failure, where one message leads to several steps: the last of them, and the state then. */
+  /** For crash reports: the last step and its state, if one message can cause several steps. */
   readonly lastStep?: () => ServerDetails | null;
 }
 
-/** No `handleContinue` is due. */
+/** Means that no `handleContinue` is pending. */
 const NONE: unique symbol = Symbol('none');
 
-/** Calls that wait are taken without an `await` between them, which costs as much as they do; then others go on. */
+/**
+ * The number of queued calls that are handled in a row without an `await`, which would cost as much as the call. The
+ * limit lets other processes run.
+ */
 const CALLS_IN_ROW = 8;
 const isCall = (message: unknown): message is Tuple => isTagged(message, GEN_CALL, 3);
 
-/** Runs a server in this process until it ends. The promise rejects with what the process is to exit with. */
+/** Runs a server in this process until it exits. The promise rejects with the exit reason of the process. */
 export async function runServer(
   self: Self,
   server: ServerCallbacks,
@@ -91,7 +94,7 @@ export async function runServer(
   if (outcome === null) return;
   acknowledge(self, starter, { kind: 'ok', pid: self.pid });
   if (outcome.after !== undefined) running.follow(outcome.after);
-  // not awaited: a function that waits keeps its variables, here the arguments and the first state
+  // Do not await here. A suspended function would retain the arguments and the initial state.
   return running.run();
 }
 
@@ -108,7 +111,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   #timeoutMs: number | undefined = undefined;
   #idle: IdleTimer | null = null;
   #continuation: unknown = NONE;
-  /** The caller that the callback which runs now may answer. */
+  /** The caller that the running callback may reply to. */
   #from: From | null = null;
 
   constructor(self: Self, server: ServerCallbacks, parent: Pid) {
@@ -122,7 +125,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   get children(): readonly Pid[] {
-    // a class of the application may have a method of that name
+    // Check the kind, because an application's server class may have an unrelated `childPids` method.
     return this.kind === 'supervisor' ? (this.#server.childPids?.() ?? []) : [];
   }
 
@@ -130,11 +133,11 @@ class ServerProcess implements ServerFace, SystemTarget {
     return this.#server.face?.kind ?? 'server';
   }
 
-  /** The outcome of an init that let the server run; null when the process is to end normally. */
+  /** Runs the `init` callback. Resolves to its outcome, or to null if it returned `ignore`. */
   async init(args: unknown, starter: Starter, name: ServerName | undefined): Promise<AnyOutcome | null> {
     const { self } = this;
     const refuse = async (reason: unknown): Promise<ProcessExit> => {
-      // The name is free before the starter knows, so that it may try again at once.
+      // Release the name before notifying the starter, so that the starter can retry immediately.
       if (name !== undefined) await releaseName(self, name);
       acknowledge(self, starter, failedStart(reason));
       this.isFailing = !isCleanExit(reason);
@@ -196,7 +199,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     return this.self.receive({ timeoutMs: this.#timeoutMs, otherwise: TIMEOUT });
   }
 
-  /** A suspended server still answers the system and dies with its parent. */
+  /** A suspended server still handles system messages and the exit of its parent. */
   #isUrgent(message: unknown): boolean {
     return isTagged(message, SYSTEM, 3) || this.#isParentExit(message);
   }
@@ -212,7 +215,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     return by.follow({ kind: 'handle', of: this.name, what: message, context }, () => this.#handle(message));
   }
 
-  /** Null when the message has been dealt with, else a promise that settles when it has, or rejects with the exit. */
+  /** Returns null if the message was handled synchronously. Otherwise returns a promise, which rejects on an exit. */
   #handle(message: unknown): Promise<void> | null {
     this.#from = null;
     try {
@@ -308,7 +311,7 @@ class ServerProcess implements ServerFace, SystemTarget {
 
   follow(after: After): null {
     if ('timeoutMs' in after) this.#timeoutMs = after.timeoutMs === Infinity ? undefined : after.timeoutMs;
-    // alone, undefined is a term like any other
+    // `continue: undefined` is a valid continuation, unless it accompanies `timeoutMs`.
     if ('continue' in after && (after.continue !== undefined || !('timeoutMs' in after)))
       this.#continuation = after.continue;
     return null;
@@ -324,8 +327,8 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   /**
-   * Runs `terminate` and rejects with the exit: with `thrown` itself if there is one. What came from the parent is no
-   * failure of this server.
+   * Runs `terminate`, and then rejects with `thrown` or with an exit for `reason`. An exit that comes from the parent
+   * is not reported as a failure of this server.
    */
   async #terminate(reason: unknown, thrown?: unknown, isFromParent = false): Promise<never> {
     this.isFailing = !isFromParent && !isCleanExit(reason);
@@ -357,7 +360,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     exitRetired(self, Exit.shutdown);
   }
 
-  /** As OTP has it, the caller is answered when `terminate` is through, also when that failed. */
+  /** As in OTP, the reply is sent after `terminate`, even if `terminate` fails. */
   async #stopReplying(reason: unknown, from: From, reply: unknown): Promise<never> {
     try {
       return await this.#terminate(reason);
@@ -398,14 +401,14 @@ const CONTINUE: Atom = nameAtom('continue');
 const HIBERNATE: Atom = nameAtom('hibernate');
 const STOP: Atom = nameAtom('stop');
 
-/** What an outcome may ask for next; anything else is a bad return. */
+/** Validates the `after` of an outcome. An invalid value is a bad return value. */
 function isAfter(after: unknown): after is After {
   if (typeof after !== 'object' || after === null) return false;
   if (!('timeoutMs' in after) || after.timeoutMs === undefined) return 'continue' in after || 'hibernate' in after;
   return typeof after.timeoutMs === 'number' && after.timeoutMs >= 0;
 }
 
-/** The last element of an outcome as OTP has it: a timeout, `{continue, Term}`, `hibernate`. */
+/** Returns the last element of OTP's result tuple, if any: a timeout, `{continue, Term}` or `hibernate`. */
 function afterTerms(after: After | undefined): unknown[] {
   if (after === undefined) return [];
   if (!isAfter(after)) return [after];
@@ -413,7 +416,7 @@ function afterTerms(after: After | undefined): unknown[] {
   return ['timeoutMs' in after ? after.timeoutMs : HIBERNATE];
 }
 
-/** An outcome as the term that OTP would have seen, for `{bad_return_value, Term}`. Other values as they are. */
+/** Converts an outcome to OTP's result tuple, for `{bad_return_value, Term}`. Other values are returned unchanged. */
 function outcomeTerm(value: unknown): unknown {
   if (!(value instanceof Outcome)) return value;
   const outcome = value as AnyOutcome;

@@ -49,34 +49,45 @@ const DEBUG: Atom = nameAtom('debug');
 const SYS: Atom = nameAtom('sys');
 const TERMINATE: Atom = nameAtom('terminate');
 const SYSTEM_TIMEOUT_MS = 5000;
-/** So long the helper of a stop outlives a timeout, by which it may not have asked. Later a name may be another's. */
+/**
+ * How long the helper of a stop outlives a timeout, because it may not have sent its request yet. A longer time would
+ * risk stopping a different process that has taken over the name.
+ */
 const ASKING_MS = 100;
 
+/** The options of `getState` and the other system requests. */
 export interface SystemOptions extends CallerOptions {
-  /** Default 5000. */
+  /** How long to wait for the reply, in milliseconds. Default: 5000. */
   readonly timeoutMs?: number;
 }
 
 /**
- * The state of a live server, as it would send it.
+ * Resolves to a copy of a server's state. It is intended for debugging and tests.
  *
  * ```ts
  * await getState('counter'); // 5
  * ```
  *
- * @throws CallError (rejects) as a call does; `not_sendable` for a state that is no term, and the server goes on
+ * Source: OTP 25, `sys:get_state/2`.
+ *
+ * @throws CallError (rejects) as `GenServer.call` does
+ * @throws (rejects) `not_sendable` if the state is not a term. The server keeps running.
  */
 export function getState(server: ServerRef, options: SystemOptions = {}): Promise<unknown> {
   return inProcess(options, 'getState', CALL_OPTIONS, (self) => askState(self, server, options));
 }
 
 /**
- * Makes a server leave its messages in the mailbox until `resume`. It still ends with its parent. Rejects as a call
- * does.
+ * Suspends a server, so that its messages stay in the mailbox until `resume`. The server still handles system requests,
+ * and still exits with its parent.
  *
  * ```ts
  * await suspend('counter');
  * ```
+ *
+ * Source: OTP 25, `sys:suspend/2`.
+ *
+ * @throws CallError (rejects) as `GenServer.call` does
  */
 export function suspend(server: ServerRef, options: SystemOptions = {}): Promise<void> {
   return inProcess(
@@ -88,11 +99,15 @@ export function suspend(server: ServerRef, options: SystemOptions = {}): Promise
 }
 
 /**
- * Lets a suspended server go on, with what has come meanwhile. Rejects as a call does.
+ * Resumes a suspended server, which then handles the messages that arrived in the meantime.
  *
  * ```ts
  * await resume('counter');
  * ```
+ *
+ * Source: OTP 25, `sys:resume/2`.
+ *
+ * @throws CallError (rejects) as `GenServer.call` does
  */
 export function resume(server: ServerRef, options: SystemOptions = {}): Promise<void> {
   return inProcess(
@@ -104,16 +119,19 @@ export function resume(server: ServerRef, options: SystemOptions = {}): Promise<
 }
 
 /**
- * Puts `change(state)` in place of a live server's state and resolves to it. The server goes on meanwhile: when its
- * state has changed in between, `change` is asked again, with the new one. It is for debugging and repairs: of n at
- * once each is asked up to n times, so what many do belongs in a call. For servers of this node only.
+ * Replaces the state of a server on this node with `change(state)`, and resolves to the new state. `change` runs in the
+ * caller while the server keeps running. If the state changed in the meantime, `change` is called again. Use this for
+ * debugging and repairs, and use a call for regular updates.
  *
  * ```ts
  * await replaceState('counter', (count: number) => count + 1);
  * ```
  *
- * @throws CallError (rejects) as a call does; `timeout` when the state keeps changing; `notsup` for a server on another
- * node, `unknown_system_msg` if that is one of Erlang
+ * Source: OTP 25, `sys:replace_state/3`.
+ *
+ * @throws CallError (rejects) as `GenServer.call` does
+ * @throws (rejects) `timeout` if the state keeps changing; `notsup` for a server on another quorate node;
+ * `unknown_system_msg` for a server on an Erlang node
  */
 export function replaceState<State = unknown>(
   server: ServerRef,
@@ -125,7 +143,7 @@ export function replaceState<State = unknown>(
     const untilMs = env.now() + (options.timeoutMs ?? SYSTEM_TIMEOUT_MS);
     for (;;) {
       const before = await askState(self, server, options);
-      // The change gets a copy, since it may write into what it is given.
+      // `change` gets a copy, because it may mutate its argument.
       const after = change(copyTerm(before) as State);
       const request = tuple2(REPLACE_STATE, new NodeLocal(copyTerm([before, after])));
       const answer = await askSystem(self, server, request, options);
@@ -138,9 +156,10 @@ export function replaceState<State = unknown>(
   });
 }
 
+/** The result of `getStatus`. */
 export interface ServerStatus {
   readonly pid: Pid;
-  /** The class. */
+  /** The name of the server's class, or the module of an Erlang server. */
   readonly module: string;
   readonly status: 'running' | 'suspended';
   readonly parent: Pid;
@@ -149,13 +168,15 @@ export interface ServerStatus {
 }
 
 /**
- * How a live server is: as OTP's `sys:get_status`.
+ * Resolves to the status of a server: its state, its parent, and whether it is suspended or traced.
  *
  * ```ts
  * const { status, state } = await getStatus('counter');
  * ```
  *
- * @throws CallError (rejects) as a call does
+ * Source: OTP 25, `sys:get_status/2`.
+ *
+ * @throws CallError (rejects) as `GenServer.call` does
  */
 export function getStatus(server: ServerRef, options: SystemOptions = {}): Promise<ServerStatus> {
   return inProcess(options, 'getStatus', CALL_OPTIONS, async (self) => {
@@ -174,7 +195,7 @@ type StatusTerm = readonly [
   rest: readonly [unknown, Atom<'running' | 'suspended'>, Pid, readonly unknown[], unknown],
 ];
 
-/** The state stands in the last `{data, [{"State", State}]}`. */
+/** Finds the state in the last `{data, [{"State", State}]}` element. */
 function findState(misc: readonly unknown[]): unknown {
   const last = misc.findLast((one) => isTagged(one, nameAtom('data'), 2));
   const [entry] = isTuple(last) && Array.isArray(last[1]) ? (last[1] as unknown[]) : [];
@@ -182,12 +203,16 @@ function findState(misc: readonly unknown[]): unknown {
 }
 
 /**
- * Has a live server report every message it takes and every reply on the channel `quorate:trace`, which goes to the
- * node's logger, or stop doing so. Rejects as a call does.
+ * Turns tracing of a server on or off. A traced server publishes every message and reply on the diagnostics channel
+ * `quorate:trace`, which is written to the node's logger.
  *
  * ```ts
  * await trace('counter', true);
  * ```
+ *
+ * Source: OTP 25, `sys:trace/3`.
+ *
+ * @throws CallError (rejects) as `GenServer.call` does
  */
 export function trace(server: ServerRef, flag: boolean, options: SystemOptions = {}): Promise<void> {
   const request = tuple2(DEBUG, tuple2(nameAtom('trace'), flag));
@@ -205,7 +230,7 @@ function createUnknownError(what: string, server: ServerRef, answer: unknown): Q
   });
 }
 
-/** OTP answers with the bare state. */
+/** As in OTP, the reply to `get_state` is the state without a wrapper. */
 async function askState(self: Self, server: ServerRef, options: SystemOptions): Promise<unknown> {
   const answer = await askSystem(self, server, nameAtom('get_state'), options);
   if (isTagged(answer, ERROR, 2) && isTagged(answer[1], nameAtom('unknown_system_msg'), 2)) {
@@ -214,13 +239,13 @@ async function askState(self: Self, server: ServerRef, options: SystemOptions): 
   return answer;
 }
 
-/** The function of `sys` that makes this request, and what it takes after the server: for an exit reason. */
+/** Returns the `sys` function for a request, followed by its arguments after the server. It is used in exit reasons. */
 function callOf(request: unknown): readonly [Atom, ...unknown[]] {
   if (isTagged(request, DEBUG, 2)) return request[1] as [Atom, unknown];
   return [(isTuple(request) ? request[0] : request) as Atom];
 }
 
-/** `request`: a word, or a tuple that starts with one. */
+/** `request` is an atom, or a tuple that starts with an atom. */
 async function askSystem(self: Self, server: ServerRef, request: unknown, options: SystemOptions): Promise<unknown> {
   const [fn, ...given] = callOf(request);
   if (options.timeoutMs !== undefined) given.push(timeoutTerm(options.timeoutMs));
@@ -237,8 +262,8 @@ async function askSystem(self: Self, server: ServerRef, request: unknown, option
 }
 
 /**
- * Has a server stop with `reason` and waits until it has ended; a helper process asks, so that no late message reaches
- * the caller.
+ * Stops a server and waits until it has exited. A helper process sends the request, so that no late message reaches the
+ * caller.
  */
 export async function stopServer(
   self: Self,
@@ -248,12 +273,13 @@ export async function stopServer(
 ): Promise<void> {
   if (isOptions(given)) throw otpError('stop_options_as_reason', {});
   const reason = givenReason(given);
-  if (!isKeptName(server)) locate(self, server); // what is no server is refused here, not in the helper
+  // Validate the reference here, so that the caller gets the error and not the helper.
+  if (!isKeptName(server)) locate(self, server);
   const mark = innerOf(self).expectReply();
-  /** Of a registry that cannot tell who has the name: nobody is asked to stop then. */
+  /** Holds the error of a failed name lookup, in which case no request is sent. */
   const lookup: { failure?: unknown } = {};
   const [helper, monitor] = self.spawnMonitor(async (own) => {
-    // what the caller has sent goes first
+    // Send as the caller, so that the caller's earlier messages arrive first.
     innerOf(own).duty = innerOf(self).sender;
     let target: DirectRef | undefined;
     try {
@@ -277,12 +303,12 @@ export async function stopServer(
   throw stopError(isRefusal(down.reason, CALLING_SELF) ? 'calling_self' : 'exit', down.reason, server, timeoutMs);
 }
 
-/** As a reason they would be a crash, and end who is linked. */
+/** Detects options that were passed as the reason. Such a reason would crash the server's linked processes. */
 function isOptions(given: unknown): boolean {
   return given?.constructor === Object && Object.keys(given).every((key) => Object.hasOwn(CALL_OPTIONS, key));
 }
 
-/** `ms` is for the reason of a failure only: it is the caller who keeps the time. */
+/** `ms` only appears in the exit reason. The caller enforces the timeout. */
 async function askToStop(
   self: Self,
   caller: Pid,
@@ -301,7 +327,7 @@ async function askToStop(
   self.exit(down.reason);
 }
 
-/** `{Why, {sys, terminate, _}}`: nobody was asked to stop. */
+/** Matches `{Why, {sys, terminate, _}}`, the reason of a stop request that failed. */
 function isRefusal(reason: unknown, why: Atom): boolean {
   return isTagged(reason, why, 2) && isTagged(reason[1], SYS, 3) && reason[1][1] === TERMINATE;
 }
@@ -324,15 +350,15 @@ const DATA: Atom = nameAtom('data');
 const HEADER: Atom = nameAtom('header');
 const UNKNOWN_SYSTEM_MSG: Atom = nameAtom('unknown_system_msg');
 /**
- * `{'$replace_state', [Old, New]}`: takes New if the state is still Old. OTP sends a function instead, which cannot
- * come here. The pair is a `NodeLocal`: a server trusts its own state with what it loads, starts or opens.
+ * `{'$replace_state', [Old, New]}` sets the state to New if it still equals Old. OTP sends a function instead, which
+ * quorate cannot run. The pair must be a `NodeLocal`, because a server may load, start or open what its state names.
  */
 const REPLACE_STATE: Atom = nameAtom('$replace_state');
-/** `{error, {'$not_sendable', Why}}` in the place of a state that holds a socket, say. */
+/** `{error, {'$not_sendable', Why}}` replaces a state that cannot be sent, such as one that holds a socket. */
 const NOT_SENDABLE: Atom = nameAtom('$not_sendable');
 const CHANGED: Atom = nameAtom('changed');
 
-/** What the requests are about. */
+/** The parts of a server that system requests read and change. */
 export interface SystemTarget {
   readonly self: Self;
   readonly name: string;
@@ -342,13 +368,13 @@ export interface SystemTarget {
   isTraced: boolean;
 }
 
-/** Gives the reason with which the server is to terminate, if it is. No server ends by being looked at. */
+/** Replies to a system request. Returns the exit reason for a `terminate` request, and null for any other request. */
 export function answerSystem(server: SystemTarget, from: From, request: unknown): { reason: unknown } | null {
   const end = isTagged(request, TERMINATE, 2) ? { reason: request[1] } : null;
   try {
     replyTo(server.self, from, end === null ? answerOf(server, request) : OK);
   } catch (error) {
-    // also a getter that throws
+    // The state is not sendable, or one of its getters threw. Inspecting a server must not crash it.
     replyTo(server.self, from, tuple2(ERROR, tuple2(NOT_SENDABLE, explainReason(error).text)));
   }
   return end;

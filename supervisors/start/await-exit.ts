@@ -2,7 +2,7 @@
 import { innerOf, type MailMark } from '../../runtime/internal.ts';
 import { Exit, isDown, type Down, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
-/** Resolves to the DOWN of `monitor`, which comes behind `mark`; after `timeoutMs` the process is killed for it. */
+/** Resolves to the DOWN message of `monitor`, searching from `mark`. Kills the process after `timeoutMs`. */
 export async function killUnlessDown(
   self: Self,
   pid: Pid,

@@ -1,7 +1,6 @@
 /**
- * Who makes a call: the `self` that was given, else the process whose code runs. From outside any process a short-lived
- * process of this thread's node does it; that one has no life to link to, so `startLink` from outside starts without a
- * link.
+ * Determines the calling process of an API function: the `self` option, or else the current process. Outside a process,
+ * a temporary process makes the call. A link to that process would be useless, so `startLink` creates none.
  */
 import { otpError } from '../errors.ts';
 import {
@@ -21,9 +20,9 @@ import {
 } from '../../runtime/internal.ts';
 import type { Self } from '../../runtime/index.ts';
 
-/** Every function of this folder that needs a process takes this last. */
+/** The option that every function which acts for a process accepts in its last argument. */
 export interface CallerOptions {
-  /** The calling process; default: the one whose code runs. */
+  /** The calling process. Default: the current process. */
   readonly self?: Self;
 }
 
@@ -31,9 +30,10 @@ export const CALLER_OPTIONS: Readonly<Record<keyof CallerOptions, true>> = { sel
 export const CALL_OPTIONS: OptionNames = { ...CALLER_OPTIONS, timeoutMs: true };
 
 /**
- * For a function that is called `what` and takes options of these names. Rejects with `badarg` when there are others,
- * and with `no_node` when there is neither a process nor a node in this thread. `fn` gets `message` as it is now, also
- * where it runs a little later.
+ * Runs `fn` in the calling process, or in a temporary process. `fn` gets `message` with its present contents, even if
+ * `fn` runs later. `what` names the API function in errors.
+ *
+ * @throws (rejects) `badarg` for an option that is not in `names`; `no_node` if this thread has no node
  */
 export function inProcess<T>(
   options: CallerOptions | undefined,
@@ -46,7 +46,7 @@ export function inProcess<T>(
     if (options !== undefined) assertGiven(options, names, what);
     const self = options?.self ?? currentSelf();
     if (self !== undefined && innerOf(self).alive) return fn(self, false, message);
-    // it is refused at once, and may try again and again
+    // The call of a dead process fails immediately, so a retry loop must yield to the event loop.
     if (self !== undefined) return givingWay(self, () => fn(self, false, message)) as Promise<T>;
     const copy = copyTerm(message);
     return withScheduler((at) => runProcess(at, (own) => fn(standIn(own), true, copy)));
@@ -55,7 +55,7 @@ export function inProcess<T>(
   }
 }
 
-/** For what makes no sense outside of a process. @throws `badarg` */
+/** Returns the calling process, for functions that require one. @throws `badarg` outside a process */
 export function requireCaller(
   options: CallerOptions | undefined,
   what: string,
@@ -68,8 +68,8 @@ export function requireCaller(
 }
 
 /**
- * As `inProcess` for a message that nobody answers. From outside, what is sent leaves in the order of these calls, a
- * little later, and before the calls that follow.
+ * Like `inProcess`, for a message without a reply. Outside a process, the message is sent asynchronously, but in order
+ * and before later calls.
  *
  * @throws `no_node`, `not_sendable`, `badarg`
  */
@@ -87,13 +87,13 @@ export function withCaller<T>(
   scheduler().spawn(keepFollowed((own) => fn(standIn(own), copy)));
 }
 
-/** Before anything is sent. */
+/** Validates the options before anything is sent. */
 function assertGiven(options: object, names: OptionNames, what: string): void {
   assertKnown(options, names, what);
   assertTimeout(options, what);
 }
 
-/** All code of a thread that has no process is one sender. */
+/** For message ordering, all code on a thread that runs outside a process counts as one sender. */
 function standIn(self: Self): Self {
   const inner = innerOf(self);
   inner.duty = nobodyOf(inner.scheduler);

@@ -1,7 +1,7 @@
-/** A short text for a term, as a key of Maps: long ones in one Map cost their square. */
+/** Short Map keys for terms. Very long string keys would make the operations of a Map take quadratic time. */
 import { canonicalKey, shortened } from '../../runtime/internal.ts';
 
-/** The same for terms that are equal. @throws `not_sendable` */
+/** Returns the same string for equal terms. @throws `not_sendable` */
 export function canonicalId(value: unknown): string {
   return shortened(canonicalKey(value));
 }

@@ -1,6 +1,6 @@
 /**
- * Child specifications: types, defaults, and the checks that OTP makes, in its order and with its reasons, before
- * anything starts. An error names the child, the field, what was found and what would be right.
+ * The types, defaults and validation of child specs. The checks run in OTP's order and produce OTP's reasons. An error
+ * names the child, the field, the invalid value and the expected value.
  */
 import {
   definedOf,
@@ -23,78 +23,100 @@ import type { RunnableClass } from './start-class.ts';
 import type { StartResult } from './start.ts';
 
 /**
- * `permanent`: always restarted. `transient`: unless it ended `normal`, `shutdown` or `{shutdown, _}`. `temporary`:
- * never.
+ * When a child is restarted.
+ *
+ * - `permanent`: always.
+ * - `transient`: unless it exited with `normal`, `shutdown` or `{shutdown, _}`.
+ * - `temporary`: never.
  */
 export type Restart = 'permanent' | 'transient' | 'temporary';
 /**
- * How a child is ended: killed at once, told to shut down and killed after so many milliseconds, or told and waited
- * for.
+ * How a supervisor stops a child.
+ *
+ * - A number: send the exit signal `shutdown`, and kill the child after this many milliseconds.
+ * - `infinity`: send `shutdown` and wait without a limit.
+ * - `brutalKill`: kill the child immediately.
  */
 export type Shutdown = 'brutalKill' | 'infinity' | number;
+/** Whether a child is a worker or another supervisor. This determines the default of `shutdown`. */
 export type ChildType = 'worker' | 'supervisor';
-/** Whether a significant child's own end ends the supervisor: never, any one's, the last one's. */
+/**
+ * Whether a supervisor shuts down when significant children exit and are not restarted: `never`, after any of them
+ * (`anySignificant`), or after the last of them (`allSignificant`).
+ */
 export type AutoShutdown = 'never' | 'anySignificant' | 'allSignificant';
 
-/** What a start function may return: the pid of a process linked to the supervisor, or what a start came to. */
+/**
+ * The result of a start function: the pid of a process that is linked to the supervisor, a `StartResult`, or an OTP
+ * term such as `{ok, Pid}`.
+ */
 export type StartReturn = Pid | StartResult | Atom | readonly unknown[];
 /**
- * Runs in the supervisor. `self` is the supervisor's process; `extra` what `startChild` of a `simpleOneForOne` added.
+ * Starts a child. It runs in the supervisor, whose process is `self`. `extra` holds the arguments of
+ * `startDynamicChild`, or the `extraArguments` of a `DynamicSupervisor`.
  */
 export type StartFunction = {
-  // as a method it may name the types of what it is given
+  // The method syntax is bivariant, so an implementation may declare specific parameter types.
   start(self: Self, ...extra: readonly unknown[]): StartReturn | Promise<StartReturn>;
 }['start'];
 
-/** A start by where it is exported; of a class it may have what a `ClassStart` may. */
+/** Names an exported start function or class. The `StartPlace` fields apply only to a class. */
 export interface ExportedStart extends ModuleStart, StartPlace {}
 
-/** Under which name, and where, a child of a class is started; as in `StartOptions`. */
+/** The name, thread and node of a child that is started from a class. The fields are those of `StartOptions`. */
 export interface StartPlace {
   readonly name?: ServerName;
   readonly thread?: Placement;
   readonly node?: string | Atom;
 }
 
-/** A class with its argument, as `Counter.childSpec(args)` gives. */
+/** A class and the argument of its `init`, as produced by `Counter.childSpec(args)`. */
 export interface ClassStart extends StartPlace {
   readonly server: RunnableClass;
   readonly args?: unknown;
 }
 
+/** How a child is started: by a function, by a module export or from a class. */
 export type Start = StartFunction | ExportedStart | ClassStart;
 
+/**
+ * Describes how a supervisor starts, restarts and stops a child.
+ *
+ * Source: OTP 25, `supervisor:child_spec()`.
+ */
 export interface ChildSpec {
-  /** Names the child in its supervisor: any term. */
+  /** Identifies the child within its supervisor. It can be any term. */
   readonly id: unknown;
+  /** How to start the child. */
   readonly start: Start;
-  /** Default `permanent`. */
+  /** When to restart the child. Default: `permanent`. */
   readonly restart?: Restart;
-  /** Default 5000 for workers, `infinity` for supervisors. */
+  /** How to stop the child. Default: 5000 ms for a worker, and `infinity` for a supervisor. */
   readonly shutdown?: Shutdown;
-  /** Default `worker`. */
+  /** Default: `worker`. */
   readonly type?: ChildType;
-  /** Default false; see `autoShutdown` of the supervisor. */
+  /** Whether the child's exit counts for the supervisor's `autoShutdown`. Default: false. */
   readonly significant?: boolean;
   /**
-   * For release tools: a list of module names, or the atom `dynamic`. Default: the module of the start, if it has one.
+   * A list of module names or the atom `dynamic`, for OTP's release tools. Default: the module of `start`, or `dynamic`
+   * for a function.
    */
   readonly modules?: unknown;
 }
 
 /**
- * The options of a `childSpec(args, options)`: how the child is kept (`id`, `restart`, `shutdown` ...), under which
- * `name` it is registered, and on which `thread` or `node` it runs.
+ * The options of `childSpec(args, options)`: the fields of the spec, such as `id` and `restart`, and the child's
+ * `name`, `thread` or `node`.
  */
 export interface ChildOptions extends Partial<Omit<ChildSpec, 'start'>>, StartPlace {}
 
-/** The spec of a child of that class. Its id is the name of the class unless the options say otherwise. */
+/** Returns the child spec for a class. The default id is the name of the class. */
 export function classChild(server: RunnableClass, args: unknown, options: ChildOptions): ChildSpec {
   const { name: _name, thread: _thread, node: _node, ...spec } = options;
   return { id: server.name, start: { server, args, ...placeOf(options) }, ...definedOf(spec) };
 }
 
-/** Of a start: what is given of its place. */
+/** Returns the `StartPlace` fields that are defined. */
 export function placeOf({ name, thread, node }: StartPlace): StartPlace {
   return {
     ...(name === undefined ? {} : { name }),
@@ -103,7 +125,7 @@ export function placeOf({ name, thread, node }: StartPlace): StartPlace {
   };
 }
 
-/** A specification with all fields, found good. */
+/** A validated child spec with all defaults applied. */
 export interface CheckedSpec {
   readonly id: unknown;
   readonly start: Start;
@@ -125,7 +147,7 @@ const FUN: Atom = nameAtom('fun');
 const DYNAMIC: Atom = nameAtom('dynamic');
 
 /**
- * A child spec with its defaults. `autoShutdown` null: not judged against a supervisor's.
+ * Validates a child spec and applies its defaults. If `autoShutdown` is null, `significant` is not checked against it.
  *
  * @throws ChildSpecError `bad_child_spec`
  */
@@ -135,7 +157,7 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
     throw specError('spec', given, 'an object with id and start', tagged('invalid_child_spec', given), undefined);
   }
   const id = fields['id'];
-  // OTP passes over what it does not know
+  // As in OTP, unknown fields of an Erlang map are ignored.
   const unknown = given instanceof Map || isStruct(given) ? null : explainUnknown(fields, SPEC);
   if (unknown !== null)
     throw new ChildSpecError(
@@ -148,7 +170,7 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
     );
   if (!('id' in fields))
     throw specError('id', undefined, 'a term that identifies the child', nameAtom('missing_id'), undefined);
-  // what is no term at all, as a class, is equal only to itself; within a term it could not be told from another
+  // An id that is not a term, such as a class, is compared by identity. That is impossible if it is nested in a term.
   if (typeof id === 'object' && id !== null && kindOf(id) !== 'refused' && !isSendable(id))
     throw specError('id', id, 'a term that can be sent', tagged('invalid_child_spec', describeTerm(id)), undefined);
   if (fields['start'] === undefined) {
@@ -182,11 +204,11 @@ const SPEC: Readonly<Record<keyof ChildSpec, true>> = {
 interface Unknown {
   readonly name: string;
   readonly known: readonly string[];
-  /** The message is lost where only the reason of a failed start is seen. */
+  /** Repeats the explanation, because a failed start passes on only the reason and not the message. */
   readonly reason: unknown;
 }
 
-/** The first field that there is not: it would be passed over, and its default taken, without a word. */
+/** Finds the first unknown field. Ignoring a misspelled field would silently apply the default. */
 export function explainUnknown(fields: object, names: OptionNames): Unknown | null {
   const name = Object.keys(fields).find((one) => names[one] !== true);
   if (name === undefined) return null;
@@ -195,13 +217,13 @@ export function explainUnknown(fields: object, names: OptionNames): Unknown | nu
   return { name, known, reason: tagged('unknown_field', text) };
 }
 
-/** What cannot be sent, such as a function, is equal only to itself. */
+/** Returns the Map key of a child id. An id that is not a term, such as a function, is its own key. */
 export function keyOfId(id: unknown): unknown {
   if (typeof id === 'function' || typeof id === 'symbol') return id;
   return typeof id === 'object' && id !== null && kindOf(id) === 'refused' ? id : termKey(id);
 }
 
-/** All specs of a supervisor: each good, no id twice. @throws ChildSpecError `bad_child_spec` */
+/** Validates the specs of a supervisor and checks that their ids are unique. @throws ChildSpecError `bad_child_spec` */
 export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShutdown | null): CheckedSpec[] {
   if (!Array.isArray(given) || isTuple(given as unknown))
     throw specError('children', given, 'a list', tagged('badarg', given), undefined);
@@ -219,7 +241,7 @@ export function checkChildSpecs(given: readonly unknown[], autoShutdown: AutoShu
   return checked;
 }
 
-/** The spec as OTP's map, as `get_childspec` gives it. A function is shown, not sent. */
+/** Returns the spec as the map that OTP's `get_childspec` returns. A function is replaced by its name. */
 export function specTerm(spec: CheckedSpec): object {
   return struct({
     id: spec.id,
@@ -236,7 +258,7 @@ export function shutdownTerm(shutdown: Shutdown): unknown {
   return typeof shutdown === 'number' ? shutdown : SHUTDOWNS.term(shutdown);
 }
 
-/** `{Module, Function, Args}`. */
+/** Returns a start as OTP's `{Module, Function, Args}`. */
 export function startTermOf(start: Start): unknown {
   if (typeof start === 'function') return tuple(FUN, start.name, []);
   if ('server' in start)
@@ -244,7 +266,7 @@ export function startTermOf(start: Start): unknown {
   return tuple(start.module, start.exported, [...(start.args ?? [])]);
 }
 
-/** A spec that may be wrong as a term that can be sent: functions and classes are shown. */
+/** Converts a possibly invalid spec to a term. Start functions and classes are replaced by descriptions. */
 export function describeSpec(given: unknown): unknown {
   const fields = readFields(given);
   if (fields === null) return typeof given === 'function' ? describeFound(given) : given;
@@ -359,10 +381,10 @@ function describeFound(value: unknown): string {
 
 export interface Words<W extends string> {
   readonly all: readonly W[];
-  /** Takes 'oneForOne', 'one_for_one' and the atom; undefined for anything else. */
+  /** Accepts `'oneForOne'`, `'one_for_one'` or the atom. Returns undefined for any other value. */
   read(value: unknown): W | undefined;
   term(word: W): Atom;
-  /** For messages: 'a', 'b' or 'c'. */
+  /** Lists the values for an error message: `'a', 'b' or 'c'`. */
   describe(): string;
 }
 

@@ -5,7 +5,10 @@
 import { innerOf } from '../../runtime/internal.ts';
 import type { Self } from '../../runtime/index.ts';
 
-/** A function or server class by where it is exported: can be sent to a supervisor on another thread. */
+/**
+ * Names a function or server class by its module and export, with optional arguments. Unlike a function, it can be sent
+ * to another thread. `module` is typically `import.meta.url`.
+ */
 export interface ModuleStart {
   readonly module: string;
   readonly exported: string;
@@ -15,7 +18,7 @@ export interface ModuleStart {
 type AnyFunction = (...args: unknown[]) => unknown;
 
 /**
- * `what` begins the message of an error.
+ * `what` names the operation in error messages.
  *
  * @throws (rejects) `module_not_found`, `module_failed`, `undef`, `badarg`
  */

@@ -1,9 +1,9 @@
 /**
- * Names of servers beyond those of the node: `{ via: registry, name }`, kept by a registry of the program's choice, and
- * `{ global: name }`, one holder in the whole cluster. This folder has no global registry: a layer above gives one with
- * `setGlobalRegistry`; until then such names are refused.
+ * Server names that a registry resolves. `{ via, name }` uses a registry of the application's choice. `{ global }` is
+ * unique in the cluster, and is refused until a higher layer calls `setGlobalRegistry`.
  *
- * A registry frees a name when its holder ends; a server frees its own only when its init refuses to run.
+ * A registry releases a name when its owner exits. A server releases its own name only if its `init` does not succeed.
+ * A lookup may be asynchronous, so the messages from one sender to one name queue in a lane that preserves their order.
  */
 import { otpError } from '../errors.ts';
 import {
@@ -23,48 +23,58 @@ import { isPid, type Atom, type Pid, type RemoteName, type Self } from '../../ru
 import { loadExport } from './load.ts';
 import { canonicalId } from './canonical-id.ts';
 
-/** What a name of a `{ via }` is looked up in. All of it works on any thread that has the registry. */
+/**
+ * A registry that resolves `{ via }` names. Its methods may be called on any thread that has loaded it.
+ *
+ * Source: OTP 25, `{via, Module, Name}` in `gen_server`.
+ */
 export interface NameRegistry {
-  /** Shown in exit reasons, `{via, Name, Key}`. */
+  /** The name of the registry in exit reasons: `{via, Name, Key}`. */
   readonly name?: string;
   /**
-   * `import.meta.url` of the file that exports the registry: needed to start servers by such names on other threads.
+   * The `import.meta.url` of the file that exports the registry. It is required to start a server on another thread.
    */
   readonly module?: string;
-  /** Under which name that file exports it; default: `name`. */
+  /** The name of the export. Default: `name`. */
   readonly exported?: string;
-  /** Who has the name. Runs while the calling process may be waiting: it must not receive in that process's name. */
+  /** Returns the owner of a name. It must not receive messages as the calling process, which may already be waiting. */
   whereis(name: unknown): Pid | undefined | Promise<Pid | undefined>;
-  /** Gives the name to the process `self`, which calls this; false when somebody has it. May receive in `self`. */
+  /**
+   * Registers the calling process `self`, and returns false if the name is taken. It may receive messages as `self`.
+   */
   register(name: unknown, self: Self): boolean | Promise<boolean>;
-  /** Frees the name of `self`. May receive in `self`. */
+  /** Releases a name of the process `self`. It may receive messages as `self`. */
   unregister(name: unknown, self: Self): unknown;
   /**
-   * For names that always have a process: the next one, when that which `whereis` gave has ended. A call that came too
-   * late for the one then goes to the other.
+   * For names that always have a process: returns the successor of the process `gone`, which has exited. A call that
+   * failed with `noproc` is retried with the successor.
    */
   after?(name: unknown, gone: Pid): Pid | Promise<Pid>;
-  /** A term that all ways to write one name share: what a process sends to any of them stays in order. */
+  /** Returns a term that is equal for all spellings of one name, so that the messages to them stay in order. */
   identity?(name: unknown): unknown;
-  /** For casts, instead of `whereis` and a send. Same rule as `whereis`. */
+  /** Delivers a cast, in place of `whereis` followed by a send. Like `whereis`, it must not receive as `self`. */
   send?(name: unknown, message: unknown, self: Self): unknown;
 }
 
-/** A name that `via` keeps. */
+/** A name that the registry `via` resolves. `Registry.via` returns such a name. */
 export interface ViaName {
   readonly via: NameRegistry;
   readonly name: unknown;
 }
 
-/** A name that one process in the cluster has. */
+/**
+ * A name that is unique in the cluster. It requires a node from `startQuorate`.
+ *
+ * Source: OTP 25, `{global, Name}` in `gen_server`.
+ */
 export interface GlobalName {
   readonly global: unknown;
 }
 
-/** What a server can be started under. */
+/** A name that a server can be started under. A string or atom is local to the node. */
 export type ServerName = string | Atom | ViaName | GlobalName;
 
-/** A process as the runtime knows it: a pid, a registered name of this node, or `{Name, Node}`. */
+/** An address that needs no registry: a pid, a local name or `{Name, Node}`. */
 export type DirectRef = Pid | Atom | string | RemoteName;
 
 const VIA: Atom = nameAtom('via');
@@ -78,9 +88,7 @@ const missingRegistry: NameRegistry = {
 
 let globalRegistry: NameRegistry = missingRegistry;
 
-/**
- * Says who keeps `{ global }` names in this thread; undefined takes it away. Returns the former one, if there was one.
- */
+/** Sets the registry for `{ global }` names on this thread, or removes it. Returns the previous registry, if any. */
 export function setGlobalRegistry(registry: NameRegistry | undefined): NameRegistry | undefined {
   const before = globalRegistry;
   globalRegistry = registry ?? missingRegistry;
@@ -91,7 +99,7 @@ function refuseGlobal(name: unknown): never {
   throw otpError('no_global_registry', { name: describeTerm(name) });
 }
 
-/** Whether a reference or name is kept by a registry. */
+/** Whether the reference is a `{ via }` or `{ global }` name. */
 export function isKeptName(ref: DirectRef | Self | ViaName | GlobalName): ref is ViaName | GlobalName {
   return !isPid(ref) && typeof ref === 'object' && (ref as unknown) !== null && ('via' in ref || 'global' in ref);
 }
@@ -115,23 +123,23 @@ function keyOf(ref: ViaName | GlobalName): unknown {
   return 'via' in ref ? ref.name : ref.global;
 }
 
-/** Who has a kept name. @throws `no_global_registry` */
+/** Looks up the owner of a name in its registry. @throws `no_global_registry` */
 export function whereisKept(ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
   const found = registryOf(ref).whereis(keyOf(ref));
   return isThenable(found) ? Promise.resolve(found) : found;
 }
 
-/** Whether its registry names another process when that which has the name ends. */
+/** Whether the name's registry provides a successor when the owner exits. */
 export function isRevived(ref: DirectRef | Self | ViaName | GlobalName): boolean {
   return isKeptName(ref) && registryOf(ref).after !== undefined;
 }
 
-/** The next one to have the name; undefined when its registry gives none. */
+/** Returns the next owner of the name, or undefined if its registry provides no successors. */
 export function successorOf(ref: DirectRef | Self | ViaName | GlobalName, gone: Pid): Pid | undefined | Promise<Pid> {
   return isKeptName(ref) ? registryOf(ref).after?.(keyOf(ref), gone) : undefined;
 }
 
-/** As `whereisKept`, for something that the process sends next: what it has sent to that name before goes first. */
+/** Like `whereisInRegistry`, but also waits until the earlier messages of `self` to this name have been sent. */
 export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
   const found = whereisKept(ref);
   const lanes = onTheirWay.get(innerOf(self).scheduler);
@@ -140,8 +148,8 @@ export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undef
 }
 
 /**
- * Of messages that wait until a registry has said where to: settles when they have gone. By sender and name, so that
- * a name that is slow holds up no other.
+ * For each lane, a promise that resolves when the messages that await a lookup have been sent. There is one lane per
+ * sender and name, so that a slow lookup does not delay other names.
  */
 const onTheirWay: WeakMap<Scheduler, Map<string, Promise<unknown>>> = new WeakMap();
 
@@ -150,11 +158,11 @@ function laneOf(self: Self, ref: ViaName | GlobalName): string {
   try {
     return `${key} ${canonicalId(registryOf(ref).identity?.(keyOf(ref)) ?? keyOf(ref))}`;
   } catch {
-    return key; // a registry of the program's own may have names that are no terms
+    return key; // A custom registry may use names that are not terms.
   }
 }
 
-/** What the process sends to that name from now on waits until the function that this gives is called. */
+/** Delays further messages from `self` to this name until the returned function is called. */
 export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
   const lane = laneOf(self, ref);
   const { scheduler } = innerOf(self);
@@ -168,10 +176,10 @@ export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
 }
 
 /**
- * Sends to whoever has the name, also when the process has ended before that is known; nobody, or a registry that
- * cannot tell, is no failure.
+ * Sends a message to the owner of a name, even if the sender exits during the lookup. The message is dropped if the
+ * name has no owner or an asynchronous lookup fails.
  *
- * @throws `noproc` when `self` has ended; `not_sendable`, `no_global_registry`
+ * @throws `noproc` if `self` has exited; `not_sendable`, `no_global_registry`
  */
 export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unknown): void {
   if (!innerOf(self).alive) throw createDeadError('send');
@@ -180,13 +188,13 @@ export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unkno
   else inTurn(self, ref, message, sendAs(self));
 }
 
-/** Sends in the name of the process, also after its end. */
+/** Returns a function that sends as `self`, even after `self` has exited. */
 export function sendAs(self: Self): (to: Pid, message: unknown) => void {
   const { scheduler, sender } = innerOf(self);
   return (to, message) => sendFollowed(scheduler, sender, to, message);
 }
 
-/** Calls `send` when it is known who has the name, and what the process has sent there before has gone. */
+/** Calls `send` once the name is resolved and the earlier messages of `self` to this name have been sent. */
 export function inTurn(
   self: Self,
   ref: ViaName | GlobalName,
@@ -200,11 +208,11 @@ export function inTurn(
   const found = target.catch(onFailure);
   const copy = copyTerm(message);
   const sent = found.then((pid) => pid && send(pid, copy)).finally(holdLane(self, ref));
-  // the thread of an isolated process ends with the last of its processes
+  // Keep a process alive until the send, because the thread of an isolated process exits with its last process.
   innerOf(self).scheduler.spawn(() => sent);
 }
 
-/** Gives `self` the name; who has it when it is taken, null when it worked. */
+/** Registers `self`. Returns null on success. Otherwise returns the owner, or undefined if the name is free again. */
 export function claimKept(
   self: Self,
   ref: ViaName | GlobalName,
@@ -218,13 +226,13 @@ export function releaseKept(self: Self, ref: ViaName | GlobalName): unknown {
   return registryOf(ref).unregister(keyOf(ref), self);
 }
 
-/** `{via, Registry, Name}`, `{global, Name}`. */
+/** Returns the name as OTP's `{via, Registry, Name}` or `{global, Name}`. */
 export function keptTerm(ref: ViaName | GlobalName): unknown {
   if ('via' in ref) return tuple3(VIA, nameAtom(ref.via.name ?? ref.via.constructor.name), ref.name);
   return tuple2(GLOBAL, ref.global);
 }
 
-/** A name as it can be sent to another thread. @throws `badarg` for a registry without `module` */
+/** Converts a name so that it can be sent to another thread. @throws `badarg` for a registry without `module` */
 export function packName(name: ServerName | undefined): unknown {
   if (name === undefined || !isKeptName(name) || !('via' in name)) return name;
   const { module, name: own, exported = own } = registryOf(name);
@@ -232,10 +240,10 @@ export function packName(name: ServerName | undefined): unknown {
   throw otpError('registry_without_module', {});
 }
 
-/** Where the names of all registries of this folder are exported; the one place that another node can mean. */
+/** The export behind `Registry.via` names. It is the only registry that another node may refer to. */
 const REGISTRY = { module: new URL('../registry/registry.js', import.meta.url).href, exported: 'registryNames' };
 
-/** A name that was never packed stays what it is. */
+/** Reverses `packName`. A name that was not packed is returned unchanged. */
 export async function unpackName(self: Self, packed: unknown): Promise<ServerName | undefined> {
   const isVia = typeof packed === 'object' && packed !== null && 'via' in packed;
   if (!isVia || isRegistry(packed.via)) return packed as ServerName | undefined;

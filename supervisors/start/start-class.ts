@@ -1,6 +1,6 @@
 /**
- * Starting an instance of a class as a process: on this thread from the class itself, on another from the module that
- * exports it. The new process runs `runIn` of the class.
+ * Starts a process from a class, by running the class's `runIn` in it. Another thread loads the class from its module,
+ * and another node looks it up among the classes that `startable` registered.
  */
 import { assertAlive, innerOf, invalidArgument, nameAtom, runtimeError } from '../../runtime/internal.ts';
 import { otpError } from '../errors.ts';
@@ -20,22 +20,22 @@ import {
 import { loadFunction, type ModuleStart } from './load.ts';
 import { isKeptName, packName, unpackName, type ServerName, unpackRemoteName } from './names.ts';
 
-/** What all behaviours have in common: they can be run in a process that was made for them. */
+/** A class that can be started as a process, such as a subclass of `GenServer` or `Supervisor`. */
 export interface RunnableClass {
   readonly name: string;
-  /** `import.meta.url` of the file that exports the class, for starts on other threads. Not inherited. */
+  /** The `import.meta.url` of the file that exports the class, for starts on other threads. It is not inherited. */
   readonly module?: string;
-  /** Under which name that file exports it; default: the name of the class. Not inherited. */
+  /** The name of the export. Default: the name of the class. It is not inherited. */
   readonly exported?: string;
-  /** @internal runs an instance in the process `self` until it ends */
+  /** @internal Runs an instance in the process `self` until it exits. */
   runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void>;
   /** @internal True if the class would load modules that `args` names. Such a start is refused to other nodes. */
   loadsModulesFrom?(args: unknown): boolean;
 }
 
 /**
- * Starts an instance from the process `self`; OTP's answer, never a throw for a start that failed. A start that takes
- * longer than `timeoutMs` is killed, and answers with the reason `timeout`.
+ * Starts an instance from the process `self`. A failed `init` is returned as a result and not thrown. If the start
+ * takes longer than `timeoutMs`, the process is killed and the reason is `timeout`.
  */
 export async function startClass(
   self: Self,
@@ -44,7 +44,7 @@ export async function startClass(
   options: StartOptions & Omit<AwaitStartOptions, 'timeoutMs'> = {},
   link = true,
 ): Promise<StartResult> {
-  // as OTP's start(Module, Args), which would else start the bare behaviour
+  // Catch `GenServer.start(Counter)`, which mimics OTP's `start(Module, Args)` but would start the base class.
   if (
     typeof args === 'function' &&
     Object.hasOwn(behaviour, 'runIn') &&
@@ -54,11 +54,11 @@ export async function startClass(
   }
   const { name, thread } = options;
   const node = elsewhere(self, options);
-  // Only the node that the process will be of knows who has a name of that node, or of a registry there.
+  // Only the target node can check its local and `{ via }` names.
   if (name !== undefined && (node === null || (isKeptName(name) && 'global' in name))) {
     const found = holderOf(self, name);
     const holder = found instanceof Promise ? await found : found;
-    // who takes the name from one that has ended waits until its registry knows
+    // A dead owner does not fail the start. Claiming the name then waits until the registry has noticed the exit.
     const isThere = holder !== undefined && (await stateOfHolder(innerOf(self).scheduler, holder)) === 'there';
     if (isThere) return alreadyStarted(holder);
   }
@@ -82,22 +82,23 @@ export async function startClass(
   return startAndWait(self, spawn, link, options);
 }
 
-/** Under which module name classes are registered for other nodes. */
+/** The module name under which classes are registered for other nodes. */
 export const STARTABLE = '$startable';
 
-/** Among the `modules` of a node, but no functions of the application: they are for a new process alone. */
+/** Whether the library registered this module. Its functions may only be spawned as a new process. */
 export const isLibraryModule = (module: string): boolean => module === STARTABLE || module === 'erpc';
 
 /**
- * The classes as `modules` of a node takes them: other nodes may then start them here, with `{ node }`. They are known
- * there by `exported`, or their name, and run on the thread that started this node.
+ * Returns a value for the `modules` option of a node, which lets other nodes start these classes with `{ node }`. A
+ * class is identified by its static `exported` field, or else by its name. Its processes run on the thread that started
+ * the node.
  *
  * ```ts
  * await LocalNode.start({ name: 'b@host', cookie, modules: startable(Counter, Ledger) });
  * await Counter.start(5, { node: 'b@host' }); // on another node of the cluster
  * ```
  *
- * @throws `badarg` for what is no such class
+ * @throws `badarg` for a value that is not a server or supervisor class
  */
 export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   const functions: Record<string, PlacedFunction> = {};
@@ -112,7 +113,7 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
   return { [STARTABLE]: functions };
 }
 
-/** The other node that a start is for; null when it is for this one. @throws `badarg` for a thread of another node */
+/** Returns the target node of a start, or null for this node. @throws `badarg` if `thread` accompanies another node */
 function elsewhere(self: Self, { node, thread }: StartOptions): Atom | null {
   const name = typeof node === 'string' ? nameAtom(node) : node;
   if (name === undefined || name === self.nodeAtom) return null;
@@ -120,13 +121,13 @@ function elsewhere(self: Self, { node, thread }: StartOptions): Atom | null {
   throw runtimeError('conflicting_options', { operation: 'start', argument: 'node', other: 'thread' });
 }
 
-/** A process and the monitor that its starter holds. */
+/** The result of `startMonitor`: the new process and the reference of the caller's monitor. */
 export interface Monitored<P extends Pid = Pid> {
   readonly pid: P;
   readonly ref: Ref;
 }
 
-/** As `startClass` without link, with a monitor. @throws StartError (rejects) */
+/** Like `startClass`, with a monitor instead of a link. @throws StartError (rejects) */
 export async function startMonitored(
   self: Self,
   behaviour: RunnableClass,
@@ -140,7 +141,7 @@ export async function startMonitored(
 }
 
 /**
- * The body of a process that was placed on a thread, started by its name.
+ * The entry point of a process that is started on another thread. It is spawned by its export name.
  *
  * @public
  */
@@ -163,17 +164,17 @@ export function isRunnable(value: unknown): value is RunnableClass {
   return typeof value === 'function' && typeof (value as { runIn?: unknown }).runIn === 'function';
 }
 
-/** @throws `badarg`: now, and not when another node asks for a start */
+/** Validates a class when it is registered, rather than when another node requests a start. @throws `badarg` */
 export function assertRunnable(value: unknown, what: string): void {
   if (!isRunnable(value)) throw invalidArgument(what, 'class', 'a server or supervisor class', value);
 }
 
-/** The name that other threads and nodes know a class by. An inherited one would have them run its base class. */
+/** Returns the export name of a class. An inherited `exported` is ignored, because it would name the base class. */
 export function exportedOf(startable: RunnableClass): string {
   return (Object.hasOwn(startable, 'exported') ? startable.exported : undefined) ?? startable.name;
 }
 
-/** Where a class can be found again. @throws `badarg` without its own `static module` */
+/** Returns the module and export of a class. @throws `badarg` if the class has no `static module` of its own */
 export function moduleOf(startable: RunnableClass): ModuleStart {
   const { module, name } = startable;
   if (module !== undefined && Object.hasOwn(startable, 'module')) return { module, exported: exportedOf(startable) };

@@ -1,6 +1,10 @@
 /**
  * Starts a process and waits for its init to finish, like OTP's `proc_lib`. The new process sends an acknowledgement
  * with the result of the start. If it exits first, the start fails with its exit reason. If it times out, it is killed.
+ *
+ * Invariants:
+ * - A server registers its name before its init runs, and releases the name before it acknowledges a failure.
+ * - A start that timed out leaves no process behind, and no message in the starter's mailbox.
  */
 import {
   describeValue,
@@ -40,29 +44,34 @@ import { claimKept, isKeptName, releaseKept, whereisKept, type ServerName } from
 
 const ACK: Atom = nameAtom('ack');
 const ALREADY_STARTED: Atom = nameAtom('already_started');
-/** The name was taken, and free again when asked who has it. */
+/** The reason of a start whose name was taken on every attempt, but never had an owner on the following lookup. */
 const NAME_REFUSED: Atom = nameAtom('name_refused');
-/** Who had a name may have ended before it is asked who that is. */
+/** Limits the attempts to claim a name. The owner may exit between a failed claim and the lookup. */
 const CLAIMS_MAX = 20;
 
+/** The options of `start` and `startLink`. */
 export interface StartOptions extends CallerOptions {
   /**
-   * Registered before init runs, on this node, with a registry (`{ via, name }`) or in the cluster (`{ global }`). A
-   * name that is taken fails the start with `already_started`.
+   * The name to register before `init` runs: a local name, a `{ via, name }` or a cluster-wide `{ global }` name. If
+   * the name is taken, the start fails with `already_started`.
    */
   readonly name?: ServerName;
   /**
-   * How long init may take; then the process is killed and the start fails with `timeout`. Default: for ever. A thread
-   * or node that stands still is waited for besides, until it goes on or is lost: to spawn there, to kill, and
-   * for a `Registry`; that of who has the name, for a second; and the lookup of a `{ global }` name, for up to ten.
+   * How long `init` may take, in milliseconds. After that, the process is killed and the start fails with `timeout`.
+   * There is no timeout by default.
+   *
+   * The limit does not cover the name lookup, or waiting for an unresponsive thread or node to spawn or kill the
+   * process.
    */
   readonly timeoutMs?: number;
-  /** The scheduler thread to run on, or how to choose one; needs `static module`. Default: the caller's. */
+  /**
+   * The scheduler thread to run on, or a way to choose it. The class needs `static module = import.meta.url`. Default:
+   * the caller's thread.
+   */
   readonly thread?: Placement;
   /**
-   * The node to run on; its application must have registered the class, as `LocalNode.start({ modules:
-   * startable(Counter) })` does, else the start rejects with `notsup`. A name of a node is then one of that node.
-   * Default: this node.
+   * The node to run on. That node must have registered the class with `modules: startable(Counter)`, or the start
+   * rejects with `notsup`. A local `name` is registered on that node. Default: this node.
    */
   readonly node?: string | Atom;
 }
@@ -75,43 +84,45 @@ export const START_OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   node: true,
 };
 
-/** Of start functions: the argument may be left out where it may be undefined. */
+/** The parameters of a start function. `args` is optional if its type allows undefined. */
 export type StartArguments<A, Options = StartOptions> = undefined extends A
   ? [args?: A, options?: Options]
   : unknown extends A
     ? [args?: A, options?: Options]
     : [args: A, options?: Options];
 
-/** What a start came to: OTP's `{ok, Pid}`, `{ok, Pid, Info}`, `ignore`, `{error, Reason}`. */
+/** The result of a start. It corresponds to OTP's `{ok, Pid}`, `{ok, Pid, Info}`, `ignore` and `{error, Reason}`. */
 export type StartResult =
   | { readonly kind: 'ok'; readonly pid: Pid; readonly info?: unknown }
   | { readonly kind: 'ignore' }
   | { readonly kind: 'error'; readonly reason: unknown };
 
 /**
- * Whom a starting process tells that it is ready, and its parent: true for that same process, which has made a link or
- * a monitor, or a pid that it is to link to. Can be sent.
+ * `{Pid, Ref, Parent}`: the process that awaits the acknowledgement, the tag of the acknowledgement, and the parent.
+ * `Parent` is true if `Pid` is the parent, false if there is none, or another pid that the new process must link to.
  */
 export type Starter = TupleOf<readonly [Pid, Ref, boolean | Pid]>;
 
-/** For what another node gave: with a name in the place of a pid, what is sent there would count as this node's own. */
+/**
+ * Validates a starter from another node. If it held a name instead of a pid, a message sent to that name would appear
+ * to come from this node.
+ */
 export function isStarter(value: unknown): value is Starter {
   if (!isTuple(value) || value.length !== 3) return false;
   return isPid(value[0]) && isRef(value[1]) && (typeof value[2] === 'boolean' || isPid(value[2]));
 }
 
+/** The options for waiting until a new process has started. */
 export interface AwaitStartOptions {
+  /** How long to wait for `init`, in milliseconds. There is no timeout by default. */
   readonly timeoutMs?: number | undefined;
-  /** A process other than the starter to be its parent. */
+  /** The parent of the new process, if that is not the starter. */
   readonly parent?: Pid | undefined;
-  /** Takes over the monitor of a process that runs. As with OTP's `start_monitor`, the starter is its parent. */
+  /** Receives the monitor after a successful start. As with OTP's `start_monitor`, the starter becomes the parent. */
   readonly onMonitor?: ((monitor: Ref) => void) | undefined;
 }
 
-/**
- * The parent of a process that was started so. Who was started without a link or a monitor is its own
- * parent, as OTP has it.
- */
+/** Returns the parent of a new process. As in OTP, a process without a link or monitor is its own parent. */
 export function parentOf(self: Self, starter: Starter): Pid {
   const parent = starter[2];
   if (typeof parent === 'boolean') return parent ? starter[0] : self.pid;
@@ -123,14 +134,14 @@ export function failedStart(reason: unknown): StartResult {
   return { kind: 'error', reason };
 }
 
-/** The OTP term of a result. */
+/** Converts a result to its OTP term. */
 export function startTerm(result: StartResult): unknown {
   if (result.kind === 'ignore') return IGNORE;
   if (result.kind === 'error') return tuple2(ERROR, result.reason);
   return 'info' in result ? tuple3(OK, result.pid, result.info) : tuple2(OK, result.pid);
 }
 
-/** What a start function returned: a pid, a StartResult or OTP's terms; anything else is an error of that reason. */
+/** Interprets the return value of a start function. An unrecognized value becomes the reason of an error. */
 export function readStartTerm(returned: unknown): StartResult {
   if (isPid(returned)) return { kind: 'ok', pid: returned };
   if (returned === IGNORE) return { kind: 'ignore' };
@@ -147,15 +158,15 @@ function isStartResult(value: unknown): value is StartResult {
   return kind === 'ignore' || (kind === 'error' && 'reason' in value) || (kind === 'ok' && isPid(pid));
 }
 
-/** The pid of a start, or a throw of StartError. `what` names it in the message. */
+/** Returns the pid of a successful start, or throws a `StartError`. `what` names the server in the message. */
 export function pidOf(what: string, result: StartResult): Pid {
   if (result.kind === 'ok') return result.pid;
   throw result.kind === 'ignore' ? new StartError(what, IGNORE, true) : new StartError(what, result.reason);
 }
 
 /**
- * Spawns with `spawn(starter)` and waits for the acknowledgement. `link`: the process that `spawn` makes is linked to
- * `self`. One that starts elsewhere comes with its monitor: it may end before its pid is known here.
+ * Calls `spawn(starter)` and waits for the acknowledgement. `link` tells whether `spawn` links the process to `self`. A
+ * spawn on another thread or node must also return a monitor, because the process may exit before its pid is known.
  */
 export async function startAndWait(
   self: Self,
@@ -176,7 +187,7 @@ export async function startAndWait(
   if (answer === null) {
     if (link) self.unlink(pid);
     self.exit(pid, Exit.kill);
-    // with what it says too late, and an end of its own that came before the unlink
+    // Flush a late acknowledgement, the DOWN, and an EXIT that arrived before the unlink.
     if (!inner.takeAll(isAckOrDown, mark).some(isDownOfIt))
       await inner.receiveWhile([ackRef, monitor], isAckOrDown, (message) => !isDownOfIt(message), Infinity);
     inner.takeFirst(isExit(pid), mark);
@@ -186,32 +197,33 @@ export async function startAndWait(
     const result = readStartTerm(answer[2]);
     if (onMonitor !== undefined && result.kind === 'ok') onMonitor(monitor);
     else if (!self.demonitor(monitor, { info: true })) inner.takeFirst(isDownOfIt, mark);
-    // another node might name a process of this one that cannot be ended, and a supervisor would wait for it
+    // Ignore the pid that another node reports. It could name a local process that cannot be killed, and a supervisor
+    // would then wait for that process forever.
     return result.kind === 'ok' && pid.nodeAtom !== self.nodeAtom ? { ...result, pid } : result;
   }
-  // It ended before it could say anything: its EXIT is answered by the result, as in proc_lib.
+  // The process exited before it acknowledged. As in `proc_lib`, the result replaces its EXIT message.
   if (link) inner.takeFirst(isExit(pid), mark);
   return failedStart(answer.reason);
 }
 
-/** Tells the starter what its start function is to return. What cannot be sent of a reason goes as words. */
+/** Sends the result of the start to the starter. Parts of a reason that cannot be sent are replaced by descriptions. */
 export function acknowledge(self: Self, starter: Starter, result: StartResult): void {
   const sendable = result.kind === 'error' ? failedStart(madeSendable(result.reason)) : result;
   self.send(starter[0], tuple3(ACK, starter[1], startTerm(sendable)));
   hurryTo(self, starter[0]);
 }
 
-/** Who has the name. */
+/** Returns the owner of a name. */
 export function holderOf(self: Self, name: ServerName): Pid | undefined | Promise<Pid | undefined> {
   return isKeptName(name) ? whereisKept(name) : self.whereis(name);
 }
 
-/** Frees a name of this process, which has not begun to run under it. */
+/** Releases the name of a process whose `init` did not succeed. */
 export function releaseName(self: Self, name: ServerName): unknown {
   return isKeptName(name) ? releaseKept(self, name) : self.unregister(name);
 }
 
-/** Takes the name, or says who has it. */
+/** Registers the name. Resolves to null on success, and otherwise to the result of the failed start. */
 export async function claimName(self: Self, name: ServerName): Promise<StartResult | null> {
   for (let left = CLAIMS_MAX; left > 0; left--) {
     const holder = isKeptName(name) ? await claimKept(self, name) : claimLocal(self, name, left === 1);
@@ -220,7 +232,7 @@ export async function claimName(self: Self, name: ServerName): Promise<StartResu
   return failedStart(NAME_REFUSED);
 }
 
-/** As `claimKept`. */
+/** Like `claimInRegistry`, for a local name. */
 function claimLocal(self: Self, name: string | Atom, isLast: boolean): Pid | null | undefined {
   try {
     self.register(name);
@@ -242,7 +254,7 @@ export function alreadyStarted(holder: Pid): StartResult {
  */
 export function madeSendable(term: unknown, levels = 4): unknown {
   try {
-    // The lists stand for the tuples that a reply is wrapped in.
+    // The nested lists leave enough depth for the tuples that will wrap the reply.
     if (isSendable([[[[[[[[term]]]]]]]])) return term;
   } catch {
     // A getter threw.
@@ -255,13 +267,13 @@ export function madeSendable(term: unknown, levels = 4): unknown {
   return describeValue(term, 200);
 }
 
-/** A node or thread that is that slow is there. */
+/** If the owner's node or thread does not respond within this time, the owner is assumed to be alive. */
 const ANSWER_MS = 1000;
 
-/** Hardly any node comes to it. Not the first: that is the `init` of an Erlang node. */
+/** A process number that a node is very unlikely to reach. It is not 0, which is `init` on an Erlang node. */
 const UNUSED_NUMBER = 7 * 2 ** 32;
 
-/** `lost`: its node cannot be reached from here, while others may reach it. */
+/** `lost` means that the owner's node is unreachable from this node. Other nodes may still reach it. */
 export type HolderState = 'there' | 'ended' | 'lost';
 
 /** Checks whether the holder of a name is alive, because the registry may not have noticed its exit yet. */
@@ -269,22 +281,23 @@ export function stateOfHolder(at: Scheduler, holder: Pid): HolderState | Promise
   if (holder.nodeAtom !== at.nodeName) return runProcess(at, (self) => askFor(self, holder));
   const look = (): HolderState => (at.isAlive(holder) ? 'there' : 'ended');
   if (pidThread(holder) === at.thread || !at.isAlive(holder)) return look();
-  // An exit signal of this thread may be on its way to it, and a supervisor would use up its restarts before that has
-  // left. A question goes behind it; about nobody, as the answer would have a whole mailbox.
+  // An exit signal from this thread to the owner may still be in flight, and a supervisor would use up its restarts
+  // before the signal arrives. So wait for a query that is queued behind the signal. The query is about an unused pid,
+  // because the info of a real process would include its whole mailbox.
   return new Promise<void>((resolve) => {
     const timer = at.env.setTimer(ANSWER_MS, resolve);
     void at.processInfo(nobodyBeside(holder)).then(() => (timer.cancel(), resolve()));
   }).then(look);
 }
 
-/** Of the same thread. */
+/** Returns a pid on the same thread as `pid` that belongs to no process. */
 function nobodyBeside(pid: Pid): Pid {
   return makePid(pid.nodeAtom, pid.creation, pidThread(pid), UNUSED_NUMBER);
 }
 
 /**
- * What its thread says of a process that has ended comes before what it says of one that is asked about afterwards;
- * another thread of that node may be quicker.
+ * Monitors the owner and then an unused pid. If the owner is dead, its DOWN arrives first. The unused pid must be on
+ * the owner's thread, because another thread of that node could reply sooner.
  */
 async function askFor(self: Self, holder: Pid): Promise<HolderState> {
   const isEnd = isDown(self.monitor(holder));

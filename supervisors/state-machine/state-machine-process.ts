@@ -1,11 +1,14 @@
 /**
- * The engine of a state machine, as a server's callbacks: what arrives becomes an event; the machine handles it and all
- * that follows from it - internal events, postponed ones after a change of state, timeouts of 0 - before the next
- * message.
+ * Runs a state machine as the callbacks of a server. Each message becomes an event. The machine handles that event and
+ * all events that it causes before it takes the next message.
  *
- * The order, as OTP has it: after a transition come the events that the machine inserted, then (when the state changed)
- * the postponed ones, oldest first, then what was queued, then timeouts of 0. An event timeout of 0 comes only when
- * nothing is queued. A change of state cancels the state timeout, any event the event timeout.
+ * As in OTP, the events after a transition are handled in this order:
+ * 1. The events that the transition inserted.
+ * 2. If the state changed, the postponed events, oldest first.
+ * 3. The events that were already queued.
+ * 4. Timeouts of 0 ms. An event timeout of 0 ms fires only if no other event is queued.
+ *
+ * A state change cancels the state timeout, and any event cancels the event timeout.
  */
 import { isTagged, isTuple, type Atom, type Ref, type Self, type ServerDetails } from '../../runtime/index.ts';
 import {
@@ -26,25 +29,25 @@ import { Next, type CallResult, type CastResult, type From, type InitResult } fr
 import type { Face, ServerCallbacks } from '../server/server-process.ts';
 import { Step, type AnyEvent, type MachineAction, type TimeoutKind } from './state-machine-types.ts';
 
-/** What the engine needs of a machine. */
+/** The callbacks of the application's state machine. */
 export interface MachineCallbacks {
   init(args: unknown): unknown;
   onEvent(event: AnyEvent, state: unknown, data: unknown): unknown;
-  /** Null when the machine does not want to know. */
+  /** Null if the machine has no `handleEnter`. */
   readonly onEnter: ((oldState: unknown, state: unknown, data: unknown) => unknown) | null;
   terminate(reason: unknown, state: unknown, data: unknown): unknown;
-  /** What reports call it. */
+  /** The name of the machine in reports. */
   readonly name: string;
 }
 
-/** A timeout that runs, or, without a timer, one of 0 that waits in the queue. */
+/** A running timeout. A timeout of 0 ms has no timer and waits in a queue instead. */
 class Timeout {
   readonly key: string;
   readonly of: TimeoutKind;
   readonly name: unknown;
   content: unknown;
   timer: Ref | null = null;
-  /** Comes with the timer's message, and tells it from one that was set before. */
+  /** Sent with the timer's message, to distinguish it from the message of a replaced timer. */
   token: Ref | null = null;
 
   constructor(of: TimeoutKind, name: unknown, content: unknown) {
@@ -57,7 +60,7 @@ class Timeout {
 
 type TimeoutAction = Extract<MachineAction, { kind: 'setTimeout' | 'updateTimeout' }>;
 
-/** A callback of the server loop: the machine's end, or that it goes on. */
+/** The result for the server loop: continue or stop. */
 type Outcome = CastResult<unknown>;
 type MaybeLater<T> = T | Promise<T>;
 
@@ -76,18 +79,18 @@ export class StateMachineProcess implements ServerCallbacks {
   readonly #machine: MachineCallbacks;
   #state: unknown;
   #data: unknown;
-  /** `{State, Data}` as the server loop has it; another one means that somebody replaced it. */
+  /** The `{State, Data}` that the server loop was last given. A different object comes from `replaceState`. */
   #pair: unknown = null;
-  /** The one that is being handled. */
+  /** The event that is being handled. */
   #event: AnyEvent | null = null;
-  /** The next one is the last: whatever is added comes first. */
+  /** A stack of queued events. The last element is handled next. */
   readonly #events: AnyEvent[] = [];
-  /** Timeouts of 0, which come after these; also some that were cancelled since. */
+  /** The timeouts of 0 ms, which are handled after `#events`. The queue may contain canceled timeouts. */
   readonly #late: Fifo<Timeout> = new Fifo();
   #postponed: AnyEvent[] = [];
   #firstActions: readonly MachineAction[] = [];
   readonly #timeouts = new SteadyMap<string, Timeout>();
-  /** What the transition that is under way says about timeouts. */
+  /** The timeout actions of the current transition, which are applied when it ends. */
   readonly #wanted = new Map<string, TimeoutAction>();
 
   constructor(self: Self, machine: MachineCallbacks) {
@@ -111,7 +114,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return Next.ok(this.#makePair(), { continue: BEGIN });
   }
 
-  /** The first state is entered when the starter knows that the machine runs. */
+  /** Enters the initial state, after the start has been acknowledged. */
   handleContinue(): MaybeLater<Outcome> {
     const actions = this.#firstActions;
     this.#firstActions = [];
@@ -163,7 +166,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#drain();
   }
 
-  /** Handles what is queued until nothing is. */
+  /** Handles events until the queue is empty. */
   #drain(): MaybeLater<Outcome> {
     return this.#repeat(null, () => {
       const event = this.#events.pop() ?? this.#nextLate();
@@ -180,14 +183,14 @@ export class StateMachineProcess implements ServerCallbacks {
     return this.#then(step, (found) => this.#apply(event, found));
   }
 
-  /** Calls `once` as long as that gives `again`; without a promise where no callback makes one. */
+  /** Calls `once` for as long as it returns `again`. This stays synchronous unless a callback returns a promise. */
   #repeat<Again, End>(again: Again, once: () => MaybeLater<NoInfer<Again> | End>): MaybeLater<Exclude<End, Again>> {
     let end = once();
     while (end === again) end = once();
     return (end instanceof Promise ? this.#repeatLater(again, once, end) : end) as MaybeLater<Exclude<End, Again>>;
   }
 
-  /** A loop, as a chain of promises would keep all its links for as long as the machine drives itself. */
+  /** This is a loop because a promise chain would grow for as long as the machine keeps generating events. */
   async #repeatLater(again: unknown, once: () => unknown, first: Promise<unknown>): Promise<unknown> {
     let end = await first;
     while (end === again) end = await once();
@@ -204,7 +207,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return value instanceof Promise ? value.then(next) : next(value);
   }
 
-  /** Null: the machine goes on. */
+  /** Applies a transition. Returns null if the machine keeps running. */
   #apply(event: AnyEvent, step: unknown): MaybeLater<Outcome | null> {
     if (!(step instanceof Step)) throw new ProcessError(tuple2(BAD_RETURN, step));
     const before = this.#state;
@@ -281,7 +284,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return repeats ? REPEAT : null;
   }
 
-  /** Does what can be done at once, and gives the events that come next. */
+  /** Sends the replies, records the timeout actions, and returns the inserted events. */
   #carryOut(actions: readonly MachineAction[]): AnyEvent[] {
     const first: AnyEvent[] = [];
     for (const action of actions) {
@@ -306,7 +309,7 @@ export class StateMachineProcess implements ServerCallbacks {
     return first;
   }
 
-  /** The end of a transition. */
+  /** Finishes a transition: applies its timeout actions and queues its inserted events. */
   #enqueue(first: readonly AnyEvent[]): void {
     for (const action of this.#wanted.values()) {
       if (action.kind === 'setTimeout') this.#setTimeout(action);
@@ -321,8 +324,8 @@ export class StateMachineProcess implements ServerCallbacks {
   }
 
   /**
-   * The last word about a timeout in a transition counts, that of entering a state included: an update is one of what
-   * ran before.
+   * Records a timeout action. For each timeout, only the last action of a transition and its `handleEnter` counts. An
+   * update therefore applies to the timeout that was running before the transition.
    */
   #want(action: TimeoutAction): void {
     const { of, name } = action;
@@ -369,7 +372,7 @@ export class StateMachineProcess implements ServerCallbacks {
   }
 }
 
-/** The result of a callback. A thrown value that is no Error counts as returned, as OTP has it for `throw`. */
+/** Runs a callback. As with OTP's `throw`, a thrown value that is not an Error counts as returned. */
 function settle(callback: () => unknown): MaybeLater<unknown> {
   const caught = (thrown: unknown): unknown => {
     if (thrown instanceof Error) throw thrown;

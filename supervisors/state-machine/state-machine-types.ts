@@ -1,18 +1,23 @@
 /**
- * What a state machine's callbacks take and return: events, transitions, and the actions that go with a transition.
- * Values only; the engine in `state-machine-process.ts` carries them out.
+ * The events, transitions and actions of a state machine. They are plain values, which state-machine-process.ts
+ * interprets.
  */
 import type { AnyCall, Call, From } from '../server/gen-server-types.ts';
 
-/** A call that waits for an answer: `Action.reply(event.from, value)`, now or in a later event. */
+/** A call that awaits a reply. Reply with `Action.reply(event.from, value)`, now or while handling a later event. */
 export type CallEvent<Calls extends AnyCall> =
   Calls extends Call<infer Request, infer Reply>
     ? { readonly kind: 'call'; readonly request: Request; readonly from: From<Reply> }
     : never;
 
 /**
- * What a machine handles, one at a time. `stateTimeout` ends with its state, `eventTimeout` comes when nothing else
- * does, `timeout` runs under a name until it is set again or cancelled, `internal` is what the machine told itself.
+ * An event that a state machine handles.
+ *
+ * - `call`, `cast` and `info`: a call, a cast, or any other message.
+ * - `internal`: an event that the machine inserted with `Action.internal`.
+ * - `stateTimeout`, `eventTimeout` and `timeout`: the expiry of a timeout that the `Action` of the same name set.
+ *
+ * Source: OTP 25, `gen_statem:event_type()`.
  */
 export type MachineEvent<Calls extends AnyCall = Call<unknown, unknown>, Cast = unknown, Info = unknown> =
   | CallEvent<Calls>
@@ -23,12 +28,12 @@ export type MachineEvent<Calls extends AnyCall = Call<unknown, unknown>, Cast = 
   | { readonly kind: 'eventTimeout'; readonly content: unknown }
   | { readonly kind: 'timeout'; readonly name: unknown; readonly content: unknown };
 
-/** Any event, as `Action.nextEvent` takes it. */
+/** An event of any machine, as accepted by `Action.nextEvent`. */
 export type AnyEvent = MachineEvent;
 
 export type TimeoutKind = 'stateTimeout' | 'eventTimeout' | 'timeout';
 
-/** Done with a transition, in the order given. Made by `Action`. */
+/** An action that accompanies a transition, created by `Action`. Actions run in the order given. */
 export type MachineAction =
   | { readonly kind: 'postpone' }
   | { readonly kind: 'hibernate' }
@@ -38,7 +43,7 @@ export type MachineAction =
       readonly kind: 'setTimeout';
       readonly of: TimeoutKind;
       readonly name: unknown;
-      /** Infinity cancels; 0 puts the event after those that are queued already. */
+      /** In milliseconds. `Infinity` cancels the timeout, and 0 puts its event behind the queued events. */
       readonly timeoutMs: number;
       readonly content: unknown;
     }
@@ -48,30 +53,35 @@ function setTimeoutOf(of: TimeoutKind, name: unknown, timeoutMs: number, content
   return { kind: 'setTimeout', of, name, timeoutMs, content };
 }
 
+/**
+ * Creates the actions that a `Transition` accepts.
+ *
+ * Source: OTP 25, `gen_statem:action()`.
+ */
 export const Action: {
-  /** Handles this event again after the next change of state. From `init` it does nothing. */
+  /** Handles the current event again after the next state change. It has no effect in `init`. */
   postpone(): MachineAction;
-  /** Accepted and without effect: there is nothing to save here. */
+  /** Accepted for compatibility with OTP. It has no effect. */
   hibernate(): MachineAction;
-  /** Answers a call, also one of an earlier event. */
+  /** Replies to a call, which may be from an earlier event. */
   reply<Reply>(from: From<Reply>, reply: Reply): MachineAction;
-  /** Handles that event before all that are queued. Several keep their order. */
+  /** Inserts an event before all queued events. Several inserted events keep their order. */
   nextEvent(event: AnyEvent): MachineAction;
-  /** As `nextEvent` with an internal event. */
+  /** Inserts an `internal` event, as `nextEvent` does. */
   internal(content: unknown): MachineAction;
-  /** An event after `timeoutMs` in this state; any change of state cancels it. */
+  /** Fires a `stateTimeout` event after `timeoutMs`, unless the state changes first. */
   stateTimeout(timeoutMs: number, content?: unknown): MachineAction;
-  /** An event after `timeoutMs` without any other event. */
+  /** Fires an `eventTimeout` event after `timeoutMs`, unless another event occurs first. */
   eventTimeout(timeoutMs: number, content?: unknown): MachineAction;
-  /** An event after `timeoutMs` whatever comes; one at a time per name. */
+  /** Fires a `timeout` event after `timeoutMs`, in any state. It replaces a running timeout with the same name. */
   timeout(name: unknown, timeoutMs: number, content?: unknown): MachineAction;
-  /** Ends the state timeout, if one runs. */
+  /** Cancels the state timeout, if it is running. */
   cancelStateTimeout(): MachineAction;
-  /** Ends the timeout of that name, if one runs. */
+  /** Cancels the named timeout, if it is running. */
   cancelTimeout(name: unknown): MachineAction;
-  /** Gives a running state timeout another content; when none runs it comes at once. */
+  /** Changes the content of the running state timeout. If none is running, the timeout fires immediately. */
   updateStateTimeout(content: unknown): MachineAction;
-  /** As `updateStateTimeout`, for the timeout of that name. */
+  /** Like `updateStateTimeout`, for a named timeout. */
   updateTimeout(name: unknown, content: unknown): MachineAction;
 } = {
   postpone: () => ({ kind: 'postpone' }),
@@ -90,20 +100,20 @@ export const Action: {
 
 export type StepKind = 'start' | 'ignore' | 'fail' | 'next' | 'keep' | 'keepAll' | 'repeat' | 'repeatAll' | 'stop';
 
-/** One alone needs no list, as in OTP. */
+/** As in OTP, a single action does not need a list. */
 type Actions = MachineAction | readonly MachineAction[];
 
-/** What callbacks return; made by `Transition`. */
+/** The result of a state machine callback, created by `Transition`. */
 export class Step<Kind extends StepKind = StepKind, State = unknown, Data = unknown> {
   readonly kind: Kind;
   readonly state: State;
   readonly data: Data;
   readonly reason: unknown;
   readonly actions: readonly MachineAction[];
-  /** Of `stop`: whether it came with data. */
+  /** Whether the step replaces the machine's data. */
   readonly hasData: boolean;
 
-  /** @internal use `Transition` */
+  /** @internal Use `Transition`. */
   constructor(kind: Kind, state: State, data: Data, reason: unknown, actions: Actions = [], hasData = true) {
     this.kind = kind;
     this.state = state;
@@ -114,40 +124,49 @@ export class Step<Kind extends StepKind = StepKind, State = unknown, Data = unkn
   }
 }
 
+/** The result of `init`: `Transition.start`, `Transition.ignore` or `Transition.fail`. */
 export type MachineInit<State, Data> = Step<'start', State, Data> | Step<'ignore' | 'fail', undefined, undefined>;
 
-/** From an event: where to go. */
+/** The result of handling an event. */
 export type StepResult<State, Data> =
   | Step<'next', State, Data>
   | Step<'keep' | 'repeat', undefined, Data>
   | Step<'keepAll' | 'repeatAll', undefined, undefined>
   | Step<'stop', undefined, Data | undefined>;
 
-/** From entering a state: the state stays. */
+/** The result of `handleEnter`, which cannot change the state. */
 export type EnterResult<Data> = Exclude<StepResult<never, Data>, { readonly kind: 'next' }>;
 
+/**
+ * Creates the results of state machine callbacks, as in `return Transition.next(state, data)`.
+ *
+ * Source: OTP 25, the return values of the `gen_statem` callbacks.
+ */
 export const Transition: {
-  /** From `init`: the machine runs from that state on. */
+  /** For `init`: starts the machine with this state and data. */
   start<State, Data>(state: State, data: Data, actions?: Actions): Step<'start', State, Data>;
-  /** From `init`: no machine and no error. */
+  /** For `init`: exits normally. `startLink` rejects with `ignore`, and a supervisor continues without the child. */
   ignore(): Step<'ignore', undefined, undefined>;
-  /** From `init`: the start fails with that reason. */
+  /** For `init`: fails the start with this reason. */
   fail(reason: unknown): Step<'fail', undefined, undefined>;
-  /** To that state, which may be the present one: then nothing is entered. */
+  /** Moves to `state`. If it equals the current state, this is not a state change, and `handleEnter` is not called. */
   next<State, Data>(state: State, data: Data, actions?: Actions): Step<'next', State, Data>;
-  /** Stays, with other data. */
+  /** Keeps the state and replaces the data. */
   keep<Data>(data: Data, actions?: Actions): Step<'keep', undefined, Data>;
-  /** Stays, with the same data. */
+  /** Keeps the state and the data. */
   keepAll(actions?: Actions): Step<'keepAll', undefined, undefined>;
-  /** As `keep`, and enters the state again. */
+  /** Like `keep`, but calls `handleEnter` again. */
   repeat<Data>(data: Data, actions?: Actions): Step<'repeat', undefined, Data>;
-  /** As `keepAll`, and enters the state again. */
+  /** Like `keepAll`, but calls `handleEnter` again. */
   repeatAll(actions?: Actions): Step<'repeatAll', undefined, undefined>;
-  /** `terminate` runs, then the machine exits with that reason. */
+  /** Runs `terminate` and then exits with this reason. */
   stop(reason: unknown): Step<'stop', undefined, undefined>;
-  /** As `stop`, with other data for `terminate`. */
+  /** Like `stop`, but passes new data to `terminate`. */
   stopWith<Data>(reason: unknown, data: Data): Step<'stop', undefined, Data>;
-  /** As `stop`, after those answers. Any other action ends it with `{bad_reply_action_from_state_function, kind}`. */
+  /**
+   * Like `stop`, but sends the replies first. Any other action makes the machine exit with
+   * `{bad_reply_action_from_state_function, Kind}`.
+   */
   stopAndReply(reason: unknown, replies: Actions): Step<'stop', undefined, undefined>;
 } = {
   start: (state, data, actions) => new Step('start', state, data, undefined, actions),

@@ -1,27 +1,6 @@
 /**
- * A state machine: a process that handles events by what state it is in, after OTP's gen_statem.
- *
- * ```ts
- * type DoorCall = Call<'open' | 'close', 'ok'>;
- *
- * class Door extends GenStateMachine<'opened' | 'closed', { openings: number }, DoorCall> {
- *   override init() {
- *     return Transition.start('closed' as const, { openings: 0 });
- *   }
- *   override handleEvent(event: MachineEvent<DoorCall>, state: 'opened' | 'closed', data: { openings: number }) {
- *     if (event.kind === 'stateTimeout') return Transition.next('closed' as const, data);
- *     if (event.kind !== 'call' || event.request === 'close') return Transition.keepAll([Action.postpone()]);
- *     const actions = [Action.reply(event.from, 'ok' as const), Action.stateTimeout(30_000)];
- *     return Transition.next('opened' as const, { openings: data.openings + 1 }, actions);
- *   }
- * }
- * ```
- *
- * Either `handleEvent` handles all, or `states` has a function per state. A machine with `handleEnter` is told of each
- * state that it enters, the first too. Callbacks may be async; while one is awaited the machine handles nothing else.
- * Erlang's `gen_statem:call` and `cast` work on it, and ours on a gen_statem.
- *
- * Source: OTP 25, gen_statem(3).
+ * The `GenStateMachine` class. A machine runs on the loop of `GenServer`, so it has the same invariants and handles the
+ * same system messages. state-machine-process.ts defines the order of events.
  */
 import type { Atom, Self } from '../../runtime/index.ts';
 import { nameAtom, ProcessError } from '../../runtime/internal.ts';
@@ -51,24 +30,41 @@ import type { Starter } from '../start/start.ts';
 import { StateMachineProcess, type MachineCallbacks } from './state-machine-process.ts';
 import type { AnyEvent, EnterResult, MachineEvent, MachineInit, StepResult } from './state-machine-types.ts';
 
-/** A function per state, called with the machine as `this`. */
+/** One event handler per state. Each handler is called with the machine as `this`. */
 export type StateFunctions<State, Data, Event> = {
   readonly [Name in State & string]: (event: Event, data: Data) => MaybePromise<StepResult<State, Data>>;
 };
 
-/** A machine class: constructed without arguments, once per process. */
+/** A state machine class. Each process constructs one instance, without arguments. */
 export type MachineClass<Machine extends AnyBehaviour = AnyBehaviour> = BehaviourClass<Machine>;
 
 const MODULE: Atom = nameAtom('gen_statem');
 const CALL: Atom = nameAtom('call');
 
 /**
- * A server whose behaviour depends on a state, with time-outs and postponed events.
+ * A process that handles events according to its current state, with timeouts and postponed events.
  *
  * ```ts
- * const door = await Door.startLink('1234');
- * await Door.call(door, 'open', { timeoutMs: 1000 });
+ * type DoorCall = Call<'open' | 'close', 'ok'>;
+ *
+ * class Door extends GenStateMachine<'opened' | 'closed', { openings: number }, DoorCall> {
+ *   override init() {
+ *     return Transition.start('closed' as const, { openings: 0 });
+ *   }
+ *   override handleEvent(event: MachineEvent<DoorCall>, state: 'opened' | 'closed', data: { openings: number }) {
+ *     if (event.kind === 'stateTimeout') return Transition.next('closed' as const, data);
+ *     if (event.kind !== 'call' || event.request === 'close') return Transition.keepAll([Action.postpone()]);
+ *     const actions = [Action.reply(event.from, 'ok' as const), Action.stateTimeout(30_000)];
+ *     return Transition.next('opened' as const, { openings: data.openings + 1 }, actions);
+ *   }
+ * }
  * ```
+ *
+ * Override `handleEvent` to handle all events, or define `states` with one function per state. A callback may be async,
+ * and the machine handles nothing else until it finishes. Calls and casts interoperate with Erlang's `gen_statem` in
+ * both directions.
+ *
+ * Source: OTP 25, `gen_statem`.
  */
 export class GenStateMachine<
   State = unknown,
@@ -78,14 +74,28 @@ export class GenStateMachine<
   Info = unknown,
   InitArgs = void,
 > extends Behaviour<Requests, Cast, InitArgs> {
-  /** A function per state, instead of `handleEvent`; for states that are strings. */
+  /**
+   * One event handler per state, as an alternative to `handleEvent`. The states must be strings.
+   *
+   * Source: OTP 25, the `state_functions` callback mode of `gen_statem`.
+   */
   readonly states?: StateFunctions<State, Data, MachineEvent<Requests, Cast, Info>>;
 
-  /** Called first, in the new process; the starter waits for it. */
+  /**
+   * Runs first in the new process and returns the initial state and data. The start waits for it. Every machine must
+   * override it.
+   *
+   * Source: OTP 25, the `init/1` callback of `gen_statem`.
+   */
   init(_args: InitArgs): MaybePromise<MachineInit<State, Data>> {
     throw notImplemented(this, 'init');
   }
 
+  /**
+   * Handles an event and returns a transition. By default, it calls the function for the current state in `states`.
+   *
+   * Source: OTP 25, the `handle_event/4` callback of `gen_statem`.
+   */
   handleEvent(
     event: MachineEvent<Requests, Cast, Info>,
     state: State,
@@ -98,16 +108,24 @@ export class GenStateMachine<
   }
 
   /**
-   * The state is entered, from `oldState` (at the start: from itself). It may set timeouts and reply, not go elsewhere.
+   * Runs whenever a state is entered. For the initial state, `oldState` equals `state`. It may set timeouts and reply,
+   * but it cannot change the state, postpone or insert events.
+   *
+   * Source: OTP 25, the state enter calls of `gen_statem`.
    */
   handleEnter?(oldState: State, state: State, data: Data): MaybePromise<EnterResult<Data>>;
 
-  /** The machine is about to end. Not called when it is killed, or does not trap exits and a linked process ends. */
+  /**
+   * Runs before the machine exits. It does not run if the machine is killed, or if an exit signal ends a machine that
+   * does not trap exits.
+   *
+   * Source: OTP 25, the `terminate/3` callback of `gen_statem`.
+   */
   terminate(_reason: unknown, _state: State, _data: Data): unknown {
     return undefined;
   }
 
-  /** @internal runs an instance in the process `self`, which was made for it */
+  /** @internal Runs an instance in the new process `self`. */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     const machine = new this<unknown, unknown, AnyCall, unknown, unknown, unknown>();
     Behaviour.enter(machine, self);
@@ -123,14 +141,16 @@ export class GenStateMachine<
   }
 
   /**
-   * Sends a request and resolves to the reply. Waits for ever unless `timeoutMs` is given, as gen_statem does.
-   * After `timeout`, `noconnection` and `exit` the machine may have acted on it.
+   * Sends a request and resolves to the reply. Unlike `GenServer.call`, it has no timeout by default. After `timeout`,
+   * `noconnection` and `exit`, the machine may have handled the request.
    *
    * ```ts
    * await Door.call(door, 'open', { timeoutMs: 1000 });
    * ```
    *
-   * @throws CallError (rejects): `noproc`, `timeout`, `noconnection`, `calling_self`, `exit`
+   * Source: OTP 25, `gen_statem:call/3`.
+   *
+   * @throws CallError (rejects) `noproc`, `timeout`, `noconnection`, `calling_self`, `exit`
    */
   static override call<
     T,

@@ -20,12 +20,12 @@ export interface KeeperContext {
   readonly flags: CheckedFlags;
   readonly exits: WaitingExits;
   now(): number;
-  /** Counts one more restart. */
+  /** Records a restart, and returns true if the restart intensity is now exceeded. */
   isTooMany(): boolean;
-  /** Has `tryAgain(id)` called when the messages that wait now have been handled. */
+  /** Schedules `tryAgain(id)` behind the messages that are already in the mailbox. */
   tryAgainLater(id: unknown): void;
   isAlive(pid: Pid): boolean;
-  /** Tells whoever listens what happened with a child. */
+  /** Publishes a supervisor report about a child. */
   report(context: SupervisorReport['context'], reason: unknown, id: unknown, pid: Pid | undefined): void;
 }
 
@@ -37,14 +37,14 @@ export interface ChildCounts {
 }
 
 export interface ChildKeeper {
-  /** The reason of a failure, after which nothing runs, or null. */
+  /** Resolves to null on success. On failure, stops the started children and resolves to the reason. */
   startAll(): Promise<unknown>;
   endAll(): Promise<void>;
-  /** True: the supervisor shall end with `shutdown`. */
+  /** Resolves to true if the supervisor must exit with `shutdown`. */
   onExit(pid: Pid, reason: unknown): Promise<boolean>;
   tryAgain(id: unknown): Promise<boolean>;
   startChild(given: unknown): Promise<unknown>;
-  /** As in `RunnableClass`, for the arguments that `startChild` adds to a template. */
+  /** Like the method of `RunnableClass`, for the arguments that `startChild` adds to a template. */
   loadsModulesFrom?(args: readonly unknown[]): Promise<boolean>;
   restartChild(id: unknown): Promise<unknown>;
   terminateChild(id: unknown): Promise<unknown>;
@@ -62,7 +62,7 @@ const isAnyExit = isExit();
  */
 export class WaitingExits {
   readonly #self: Self;
-  /** By the key of the pid, the first of each; null: it was claimed. */
+  /** The first EXIT of each process, by pid key. Null means that the EXIT has been claimed. */
   readonly #found: Map<string, ExitMessage | null> = new Map();
   #seen: WeakRef<NonNullable<MailMark>> | null = null;
 
@@ -70,7 +70,7 @@ export class WaitingExits {
     this.#self = self;
   }
 
-  /** That EXIT stays in the mailbox, and means nothing any more. */
+  /** Returns the EXIT of a process. The message stays in the mailbox and is ignored when it is received. */
   claim({ key }: Pid): ExitMessage | null {
     const inner = innerOf(this.#self);
     const note = (message: unknown): message is never => {
@@ -84,7 +84,7 @@ export class WaitingExits {
     return exit;
   }
 
-  /** For each EXIT that is received. */
+  /** Must be called for every EXIT that the supervisor receives. */
   wasClaimed({ key }: Pid): boolean {
     const isClaimed = this.#found.get(key) === null;
     this.#found.delete(key);
@@ -104,12 +104,12 @@ export function reportChild(
   supervisorChannel.publish({ supervisor: self.pid, registeredName, context, reason, child: { id, pid } });
 }
 
-/** OTP reports every end of a permanent child, and of others those that were not meant. */
+/** OTP reports every exit of a permanent child, and only the abnormal exits of other children. */
 export function isEndReported(restart: Restart, reason: unknown): boolean {
   return restart === 'permanent' || !isCleanExit(reason);
 }
 
-/** Whether a child that was told to end did it otherwise. */
+/** Whether a child that the supervisor stopped exited with an unexpected reason. */
 export function isShutdownError(shutdown: Shutdown, restart: Restart, reason: unknown): boolean {
   if (shutdown === 'brutalKill') return reason !== Exit.killed;
   return !isCleanExit(reason) || (reason === Exit.normal && restart === 'permanent');

@@ -1,17 +1,4 @@
-/**
- * Lets supervisors of other nodes - Erlang's, Elixir's, ours - have processes of this one as their children. A starter
- * is a server with a name that knows which classes may be started. A supervisor on an Erlang node needs no code of its
- * own:
- *
- * ```erlang
- * #{id => counter,
- *   start => {gen_server, call, [{starter, 'ts@host'}, {start_link, counter, 5}, infinity]}}
- * ```
- *
- * The call comes from the supervisor, which becomes the parent of the new process: linked to it, told to shut down by
- * it, ended with it or its node. The answer is that of a start function: `{ok, Pid}`, `ignore`, `{error, Reason}`. A
- * start waits for init; starts do not wait for each other.
- */
+/** `ChildStarter`: a server that starts local processes as the children of supervisors on other nodes. */
 import { isTagged, type Atom, type Self } from '../../runtime/index.ts';
 import { nameAtom, reasonOf, textOf, tuple2 } from '../../runtime/internal.ts';
 import { ERROR, UNKNOWN_REQUEST, NOTSUP } from '../atoms.ts';
@@ -23,9 +10,22 @@ import { startTerm } from '../start/start.ts';
 const START_LINK: Atom = nameAtom('start_link');
 const NOT_REGISTERED: Atom = nameAtom('not_registered');
 
-/** The server and supervisor classes that may be started, by the name that others know them by. */
+/** The classes that a `ChildStarter` may start, keyed by the name that other nodes use. */
 export type StartableClasses = Readonly<Record<string, RunnableClass>>;
 
+/**
+ * Lets a supervisor on another node (Erlang, Elixir or quorate) have children on this node. Start it under a name, with
+ * the classes that may be started. An Erlang supervisor then needs only a child spec:
+ *
+ * ```erlang
+ * #{id => counter,
+ *   start => {gen_server, call, [{starter, 'ts@host'}, {start_link, counter, 5}, infinity]}}
+ * ```
+ *
+ * The calling supervisor becomes the parent of the new process and is linked to it. The reply is `{ok, Pid}`, `ignore`
+ * or `{error, Reason}`, and is sent when `init` has finished. An unknown class gives `{error, {not_registered, Name}}`.
+ * Several starts can run concurrently.
+ */
 export class ChildStarter extends GenServer<null, Call<unknown, unknown>, never, unknown, StartableClasses> {
   #classes: StartableClasses = {};
 

@@ -44,17 +44,17 @@ function withoutArguments(start: Start): Start {
 }
 
 class PidChild implements PlannedChild {
-  /** While it is being restarted: the pid that it had. */
+  /** During a restart, this is the previous pid. */
   readonly pid: Pid;
   readonly spec: CheckedSpec;
-  /** What its start gets besides. */
+  /** The additional arguments of the child's start. */
   readonly extra: readonly unknown[];
   readonly restarting: boolean;
   readonly active = true;
 
   constructor(pid: Pid, spec: CheckedSpec, extra: readonly unknown[], restarting: boolean) {
     this.pid = pid;
-    // as in OTP: what is never started again does not keep what it was started with
+    // As in OTP, a child that is never restarted does not retain its start arguments.
     const isOnce = spec.restart === 'temporary';
     this.spec = isOnce ? { ...spec, start: withoutArguments(spec.start) } : spec;
     this.extra = isOnce ? [] : extra;
@@ -97,7 +97,7 @@ class PidChildren {
       () => this.context.now(),
     );
     this.children.clear();
-    // as in OTP one report for each reason, however many children have it
+    // As in OTP, each distinct reason is reported once, however many children exited with it.
     const told = new Set<string>();
     for (const { pid, spec } of running) {
       const reason = reasons.get(pid.key);
@@ -119,7 +119,7 @@ class PidChildren {
     const child = this.children.get(pid.key);
     if (child === undefined || child.restarting) return false;
     if (isEndReported(child.restart, reason)) this.context.report('child_terminated', reason, child.spec.id, pid);
-    // where one is significant all are: they have one specification
+    // Significant children share one template, so the last child is also the last significant child.
     const plan = planExit(child, reason, this.context.flags.autoShutdown, this.children.size === 1);
     if (plan.child === 'restart') return this.#restart(child);
     this.children.delete(pid.key);
@@ -212,8 +212,8 @@ export class DynamicChildren extends PidChildren implements ChildKeeper {
   }
 
   /**
-   * The template answers to its id and to the pid of any child, also of one that is gone: a pid without process belongs
-   * to nobody else.
+   * Returns the template for its id or for the pid of a child. A dead pid is accepted too, because it may have been a
+   * child.
    */
   childSpec(id: unknown): unknown {
     const found = isPid(id)

@@ -1,16 +1,4 @@
-/**
- * A supervisor of children that are started on demand, each from its own spec, with a bound on how many there may be.
- *
- * ```ts
- * const rooms = await DynamicSupervisor.startLink({ maxChildren: 100 });
- * const room = await DynamicSupervisor.startChild(rooms, Room.childSpec('lobby', { restart: 'transient' }));
- * ```
- *
- * Children are known by their pids; ids say nothing. When it ends, all children are ended at once, each within its own
- * shutdown time. More than `intensity` restarts within `periodMs` (default 3 in 5 s) end it with `shutdown`.
- *
- * Source: Elixir 1.14, DynamicSupervisor.
- */
+/** The `DynamicSupervisor` class and the validation of its flags. dynamic-children.ts manages the children. */
 import { definedOf, describeTerm, hasFields, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import type { Atom, Pid, Self } from '../../runtime/index.ts';
 import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
@@ -27,25 +15,30 @@ import { SupervisorProcess, type KeeperMaker } from './supervisor-process.ts';
 import { checkFlags } from './supervisor-flags.ts';
 import { Supervisor, type ChildCount, type ChildInfo } from './supervisor.ts';
 
+/**
+ * The configuration of a `DynamicSupervisor`.
+ *
+ * Source: Elixir 1.14, the options of `DynamicSupervisor.init/1`.
+ */
 export interface DynamicSupervisorInit {
-  /** There is no other. */
+  /** Only `oneForOne` is supported. */
   readonly strategy?: 'oneForOne';
-  /** A start beyond that is refused with `max_children`. Default: no bound. */
+  /** The maximum number of children. Further starts are refused with `max_children`. Default: no limit. */
   readonly maxChildren?: number;
   /**
-   * Given to every start before its own arguments; a class, which has one argument, gets the list of all. The function
-   * of a task is no start, and gets only its own.
+   * Arguments that precede each child's own start arguments. The `init` of a class receives all of them as one list.
+   * The function of a supervised task does not receive them. Default: none.
    */
   readonly extraArguments?: readonly unknown[];
-  /** Default 3. */
+  /** The maximum number of restarts within `periodMs`. One more makes the supervisor exit. Default: 3. */
   readonly intensity?: number;
-  /** Default 5000. */
+  /** The window for `intensity`, in milliseconds. Default: 5000. */
   readonly periodMs?: number;
 }
 
 type ArgsOf<S> = S extends DynamicSupervisor<infer A> ? (unknown extends A ? DynamicSupervisorInit : A) : never;
 
-/** A dynamic supervisor class: constructed without arguments, once per process. */
+/** A dynamic supervisor class. Each process constructs one instance, without arguments. */
 export interface DynamicSupervisorClass<
   S extends DynamicSupervisor<unknown> = DynamicSupervisor<unknown>,
 > extends RunnableClass {
@@ -53,30 +46,45 @@ export interface DynamicSupervisorClass<
 }
 
 /**
- * A supervisor of children that are started on demand.
+ * A supervisor whose children are started on demand, each from its own child spec.
  *
  * ```ts
  * const rooms = await DynamicSupervisor.startLink({ maxChildren: 100 });
- * await DynamicSupervisor.startChild(rooms, Room.childSpec('lobby'));
+ * const room = await DynamicSupervisor.startChild(rooms, Room.childSpec('lobby', { restart: 'transient' }));
  * ```
+ *
+ * Children are identified by pid, and their ids are ignored. When the supervisor stops, it stops all children
+ * concurrently, each within its own `shutdown` time. After more than `intensity` restarts within `periodMs` (default: 3
+ * in 5 s), the supervisor exits with `shutdown`.
+ *
+ * Requests to a supervisor have no timeout. They reject with a CallError if the supervisor does not exist (`noproc`),
+ * exits (`exit`), or is on an unreachable node (`noconnection`).
+ *
+ * Source: Elixir 1.14, `DynamicSupervisor`.
  */
 export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
-  /** What `init` returns when there is nothing to supervise: `startLink` rejects with `ignore`. */
+  /** Return this from `init` to exit normally instead of starting. `startLink` then rejects with `ignore`. */
   static readonly ignore: Atom = IGNORE;
 
-  /** Called first, in the new process. As it stands, the argument is the answer. */
+  /**
+   * Runs first in the new process and returns the configuration. By default, it returns `args`.
+   *
+   * Source: Elixir 1.14, the `init/1` callback of `DynamicSupervisor`.
+   */
   init(args: Args): MaybePromise<DynamicSupervisorInit | Atom> {
     return (args ?? {}) as DynamicSupervisorInit;
   }
 
   /**
-   * Starts one linked to the caller. From outside any process: without a link.
+   * Starts a supervisor that is linked to the caller, and resolves to its pid. Outside a process, no link is created.
    *
    * ```ts
    * const rooms = await DynamicSupervisor.startLink({ maxChildren: 100 });
    * ```
    *
-   * @throws StartError (rejects)
+   * Source: Elixir 1.14, `DynamicSupervisor.start_link/3`.
+   *
+   * @throws StartError (rejects) `already_started`, `ignore`, `timeout`, or `start_failed` for an invalid configuration
    */
   static startLink<T extends DynamicSupervisorClass>(
     this: T,
@@ -88,7 +96,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
     );
   }
 
-  /** @internal runs an instance in the process `self`, which was made for it */
+  /** @internal Runs an instance in the new process `self`. */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     const own = new this<unknown>();
     const init = async (given: unknown): Promise<unknown> => {
@@ -105,11 +113,13 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
   }
 
   /**
-   * The spec of this supervisor as a child of another, as `GenServer.childSpec`.
+   * Returns a child spec of type `supervisor` that starts this class. The default id is the name of the class.
    *
    * ```ts
    * const children = [DynamicSupervisor.childSpec({}, { name: 'house' })];
    * ```
+   *
+   * Source: Elixir 1.14, `DynamicSupervisor.child_spec/1`.
    */
   static childSpec<T extends DynamicSupervisorClass>(
     this: T,
@@ -120,65 +130,78 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
   }
 
   /**
-   * Starts a child. Resolves to undefined when its start was ignored. A supervisor that ends, or whose node is lost,
-   * rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Starts a child and resolves to its pid, or to undefined if its start returned `ignore`.
    *
    * ```ts
    * const room = await DynamicSupervisor.startChild('house', Room.childSpec('lobby'));
    * ```
    *
-   * @throws SupervisorError (rejects): `max_children`, `already_started`, `start_failed`; ChildSpecError; CallError
+   * Source: Elixir 1.14, `DynamicSupervisor.start_child/2`.
+   *
+   * @throws SupervisorError (rejects) `max_children`, `already_started`, `start_failed`, or `notsup` from another node
+   * @throws ChildSpecError (rejects) `bad_child_spec`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static startChild(supervisor: ServerRef, spec: ChildSpec, options?: CallerOptions): Promise<Pid | undefined> {
     return Supervisor.startChild(supervisor, spec, options);
   }
 
   /**
-   * Ends a child for good. A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit`
-   * or `noconnection`; there is no time-out.
+   * Stops a child without restarting it, and resolves when it has exited.
    *
    * ```ts
    * await DynamicSupervisor.terminateChild('house', room);
    * ```
    *
+   * Source: Elixir 1.14, `DynamicSupervisor.terminate_child/2`.
+   *
    * @throws SupervisorError (rejects) `not_found`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static terminateChild(supervisor: ServerRef, pid: Pid | Self, options?: CallerOptions): Promise<void> {
     return Supervisor.terminateChild(supervisor, pid, options);
   }
 
   /**
-   * Its children, in no order. A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`,
-   * `exit` or `noconnection`; there is no time-out.
+   * Lists the children, in no particular order.
    *
    * ```ts
    * const rooms = await DynamicSupervisor.whichChildren('house');
    * ```
+   *
+   * Source: Elixir 1.14, `DynamicSupervisor.which_children/1`.
+   *
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static whichChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildInfo[]> {
     return Supervisor.whichChildren(supervisor, options);
   }
 
   /**
-   * How many children there are. A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`,
-   * `exit` or `noconnection`; there is no time-out.
+   * Counts the children.
    *
    * ```ts
    * const { active } = await DynamicSupervisor.countChildren('house');
    * ```
+   *
+   * Source: Elixir 1.14, `DynamicSupervisor.count_children/1`.
+   *
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static countChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildCount> {
     return Supervisor.countChildren(supervisor, options);
   }
 
   /**
-   * Ends it and its children; resolves when all are gone.
+   * Stops the supervisor and its children, and resolves when all have exited. There is no timeout by default.
    *
    * ```ts
    * await DynamicSupervisor.stop('house');
    * ```
    *
-   * @throws CallError `noproc`, `timeout`, `exit`
+   * Source: Elixir 1.14, `DynamicSupervisor.stop/3`.
+   *
+   * @throws CallError (rejects) as `GenServer.stop` does
    */
   static stop(
     supervisor: ServerRef,

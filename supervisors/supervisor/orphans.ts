@@ -1,12 +1,13 @@
 /**
- * A supervisor that is killed does not wait for its children, and those that trap exits go on for a while. Whoever has
- * to see a whole tree gone is told of them here, as far as the supervisors in between are on his thread.
+ * Reports the children of killed supervisors. A killed supervisor does not wait for its children, and children that
+ * trap exits keep running for a while. Code that waits for a whole tree to exit needs their pids. This works only if
+ * all supervisors in between run on the listener's thread.
  */
 import type { Pid } from '../../runtime/index.ts';
 
 type Heir = (orphans: readonly Pid[]) => void;
 
-/** Apart from the processes, as those above may have ended first. */
+/** The chain of ancestors. It is separate from the processes, because an ancestor may exit first. */
 interface Line {
   readonly above: Line | undefined;
   heir?: Heir;
@@ -18,7 +19,7 @@ export function descendFrom(parent: object | undefined, supervisor: object): voi
   lines.set(supervisor, { above: parent && lines.get(parent) });
 }
 
-/** `heir` is told what this process, and any supervisor below it, leaves behind from now on. */
+/** Calls `onOrphans` with the children that this process, or any supervisor below it, leaves behind. */
 export function inherit(process: object, heir: Heir): void {
   const line = lines.get(process) ?? { above: undefined };
   lines.set(process, Object.assign(line, { heir }));

@@ -1,34 +1,34 @@
 /**
- * What a supervisor does when a child has ended, as data. `planExit` decides about the child itself; the strategies say
- * which siblings end and start with it. All of it is pure; `supervisor.ts` carries plans out.
+ * Pure functions that decide what a supervisor does when a child exits. `planExit` decides about the child itself, and
+ * the strategy functions select the siblings to restart. static-children.ts and dynamic-children.ts apply the plans.
  */
 import { isCleanExit } from '../../runtime/internal.ts';
 import type { AutoShutdown, Restart } from '../start/child-spec.ts';
 
-/** What the planners need to know of a child. Lists of them are in the order of start. */
+/** The part of a child that planning needs. Lists of children are in start order. */
 export interface PlannedChild {
   readonly restart: Restart;
   readonly significant: boolean;
-  /** There is a process, or there shall be one (its restart is due). */
+  /** Whether the child is running or has a restart pending. */
   readonly active: boolean;
 }
 
-/** `stop` in that order (those among them that are temporary are then forgotten), after that `start` in that order. */
+/** The children to stop and then the children to start, each in order. Stopped temporary children are removed. */
 export interface RestartPlan<C> {
   readonly stop: readonly C[];
   readonly start: readonly C[];
 }
 
 /**
- * What becomes of the child that ended - restarted by the strategy, kept in the list without a process, forgotten - and
- * whether the supervisor ends then.
+ * Whether an exited child is restarted, kept as a spec without a process, or removed, and whether the supervisor shuts
+ * down.
  */
 export interface ExitPlan {
   readonly child: 'restart' | 'keep' | 'forget';
   readonly shutdown: boolean;
 }
 
-/** `isLast`: no other significant child is active. */
+/** `isLast` means that no other significant child is active. */
 export function planExit(ended: PlannedChild, reason: unknown, autoShutdown: AutoShutdown, isLast: boolean): ExitPlan {
   if (ended.restart === 'permanent' || (ended.restart === 'transient' && !isCleanExit(reason))) {
     return { child: 'restart', shutdown: false };
@@ -38,7 +38,7 @@ export function planExit(ended: PlannedChild, reason: unknown, autoShutdown: Aut
   return { child, shutdown: ended.significant && isEnough };
 }
 
-/** The plan that ends `affected` last started first, and starts again those that are not temporary. */
+/** Stops the affected children in reverse order, and restarts those that are not temporary. */
 function planGroup<C extends PlannedChild>(affected: readonly C[], failed: C): RestartPlan<C> {
   return {
     stop: affected.filter((child) => child !== failed && child.active).reverse(),
@@ -46,20 +46,17 @@ function planGroup<C extends PlannedChild>(affected: readonly C[], failed: C): R
   };
 }
 
-/** `oneForOne`: only the child that ended starts again. */
+/** Restarts only the failed child. */
 export function planOneForOne<C extends PlannedChild>(_children: readonly C[], failed: C): RestartPlan<C> {
   return { stop: [], start: [failed] };
 }
 
-/**
- * `oneForAll`: all children end, last started first, and all that are not temporary start again, those that had no
- * process included.
- */
+/** Restarts all children that are not temporary, including those that were not running. */
 export function planOneForAll<C extends PlannedChild>(children: readonly C[], failed: C): RestartPlan<C> {
   return planGroup(children, failed);
 }
 
-/** `restForOne`: the child that ended and those started after it; children before it are left alone. */
+/** Restarts the failed child and the children that were started after it. */
 export function planRestForOne<C extends PlannedChild>(children: readonly C[], failed: C): RestartPlan<C> {
   return planGroup(children.slice(children.indexOf(failed)), failed);
 }

@@ -1,7 +1,8 @@
 /**
- * Starting and ending one child, from within its supervisor's process. A start function that throws is an error of
- * OTP's reason `{'EXIT', {Error, Stack}}`, in a dynamic supervisor of Elixir's `{Error, Stack}`; one that lets a
- * StartError pass gives that error's own reason.
+ * Starts and stops children from within their supervisor's process.
+ *
+ * If a start function throws, the reason is OTP's `{'EXIT', {Error, Stack}}`, or Elixir's `{Error, Stack}` in a dynamic
+ * supervisor. If it throws a `StartError`, the reason is that of the error.
  */
 import {
   Exit,
@@ -25,13 +26,16 @@ import { isRunnable, startClass } from '../start/start-class.ts';
 import { failedStart, readStartTerm, type StartResult } from '../start/start.ts';
 import type { WaitingExits } from './child-keeper.ts';
 
-/** One that is being started is known only by its new link. Servers that somebody else has started do not count. */
+/**
+ * Returns the children that are still starting, which are known only by their new links. Linked servers with a
+ * different parent are excluded.
+ */
 export function begunChildren(self: Self): Pid[] {
   const { scheduler, notedLinks } = innerOf(self);
   return notedLinks.filter((pid) => scheduler.find(pid)?.server?.parent.equals(self.pid) !== false);
 }
 
-/** Runs a start; `extra` are the arguments that a dynamic child was asked for with. Never rejects. */
+/** Starts a child. `extra` holds the arguments of a dynamic child. The promise never rejects. */
 export async function startChildProcess(
   self: Self,
   start: Start,
@@ -60,7 +64,7 @@ export async function startChildProcess(
   }
 }
 
-/** A class has one argument: of several its init gets the list. */
+/** `init` takes one argument, so several arguments are passed as a list. */
 export function argumentOf(args: readonly unknown[] = []): unknown {
   return args.length > 1 ? args : args[0];
 }
@@ -70,23 +74,23 @@ function startClassChild(self: Self, start: ClassStart, extra: readonly unknown[
   return startClass(self, start.server, args, placeOf(start));
 }
 
-/** What a supervisor makes of what a start function threw. */
+/** Converts a value that a start function threw into a result. */
 export type Caught = (thrown: unknown) => StartResult;
 
-/** `catch F()` gives a thrown value as it is, and `{'EXIT', Reason}` for exits and errors. */
+/** Mimics `catch F()`, which returns a thrown value unchanged, and `{'EXIT', Reason}` for exits and errors. */
 export function caughtAsInErlang(thrown: unknown): StartResult {
   if (!(thrown instanceof Error)) return readStartTerm(thrown);
   return failedStart(tuple2(EXIT, thrown instanceof ProcessExit ? thrown.reason : reasonOf(thrown)));
 }
 
-/** The reason that a process would have ended with. */
+/** Fails with the reason that a process would have exited with. */
 export function caughtAsInElixir(thrown: unknown): StartResult {
   return failedStart(thrown instanceof ProcessExit ? thrown.reason : reasonOf(thrown));
 }
 
 /**
- * Ends a child as its `shutdown` says and resolves to its exit reason when it is gone. Its EXIT message, sent or to
- * come, is taken away; or claimed among `exits`, where it may be anywhere in the mailbox.
+ * Stops a child according to `shutdown`, and resolves to its exit reason. Its EXIT message is removed from the mailbox.
+ * If the child was already dead and `exits` is given, the message is claimed there instead.
  */
 export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, exits?: WaitingExits): Promise<unknown> {
   const inner = innerOf(self);
@@ -95,16 +99,13 @@ export async function endChild(self: Self, pid: Pid, shutdown: Shutdown, exits?:
   self.exit(pid, shutdown === 'brutalKill' ? Exit.kill : Exit.shutdown);
   const down = await killUnlessDown(self, pid, monitor, mark, typeof shutdown === 'number' ? shutdown : Infinity);
   self.unlink(pid);
-  // A child that had ended before is seen in its EXIT only, which may be older than the mark.
+  // If the child was already dead, only its EXIT has the real reason, and that message may precede the mark.
   const wasGone = down.reason === Exit.noproc || down.reason === Exit.noconnection;
   const exit = wasGone && exits ? exits.claim(pid) : inner.takeFirst(isExit(pid), wasGone ? null : mark);
   return exit !== null && down.reason === Exit.noproc ? exit.reason : down.reason;
 }
 
-/**
- * Ends many at once: all are told, and each has its own shutdown time from now on. Resolves to their exit reasons, by
- * the key of the pid.
- */
+/** Stops children concurrently, each within its own shutdown time. Resolves to their exit reasons, by pid key. */
 export async function endChildren(
   self: Self,
   children: readonly { readonly pid: Pid; readonly shutdown: Shutdown }[],
@@ -127,13 +128,13 @@ export async function endChildren(
     if (reasons.has(pid.key)) return true;
     const down =
       atMs > now() ? await inner.receiveReply(mark, [monitor], isDown(monitor), Math.max(0, atMs - now())) : null;
-    // with all that came meanwhile: else each would be searched among all
+    // Collect every DOWN that has arrived. Searching for each separately would take quadratic time.
     for (const one of [down, ...inner.takeAll(isWatched, mark)])
       if (one !== null) reasons.set(watched.get(one.ref.key) as string, one.reason);
     mark = inner.expectReply();
     return reasons.has(pid.key);
   };
-  // Who has the least time is waited for first, and who was killed last of all: nobody's time passes unseen.
+  // Wait in deadline order, and for killed children only afterward, so that no deadline is missed.
   waiting.sort((a, b) => (a.endsAt === b.endsAt ? 0 : a.endsAt - b.endsAt));
   for (const { pid, monitor, endsAt } of waiting)
     if (!(await isGoneBy(pid, monitor, endsAt))) self.exit(pid, Exit.kill);
@@ -147,7 +148,7 @@ export async function endChildren(
   return reasons;
 }
 
-/** Of a process of another node only a monitor tells. */
+/** A process on another node is assumed to be alive, because only a monitor could tell. */
 export function mayLive(self: Self, pid: Pid): boolean {
   return pid.nodeAtom !== self.nodeAtom || innerOf(self).scheduler.isAlive(pid);
 }

@@ -1,7 +1,6 @@
 /**
- * The children of a supervisor that names them: starts in order, ends in reverse, and carries out the plans of the
- * strategies. The list is kept in the order of start. `restarting`: a restart failed and is tried again when what is in
- * the mailbox has been dealt with.
+ * Manages children that are identified by id: starts them in order, stops them in reverse order, and applies the
+ * restart plans. A child is `restarting` if its restart failed and a retry is queued in the supervisor's mailbox.
  */
 import { nameAtom, SteadyMap, tuple2 } from '../../runtime/internal.ts';
 import { tuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
@@ -37,7 +36,7 @@ const RESTARTING: Atom = nameAtom('restarting');
 
 class Child implements PlannedChild {
   readonly spec: CheckedSpec;
-  /** Among the children: equal ids have the same. */
+  /** The Map key of the id. Equal ids have the same key. */
   readonly key: unknown;
   pid: Pid | null = null;
   restarting = false;
@@ -63,11 +62,11 @@ class Child implements PlannedChild {
 export class StaticChildren implements ChildKeeper {
   readonly #self: Self;
   readonly #context: KeeperContext;
-  /** In the order of start. */
+  /** The children in start order. */
   readonly #children: Set<Child> = new Set();
   readonly #byKey: SteadyMap<unknown, Child> = new SteadyMap();
   readonly #byPid: Map<string, Child> = new Map();
-  /** The significant ones that are active. */
+  /** The significant children that are active. */
   readonly #significant: Set<Child> = new Set();
 
   constructor(context: KeeperContext, specs: readonly CheckedSpec[]) {
@@ -103,7 +102,7 @@ export class StaticChildren implements ChildKeeper {
     return child?.restarting === true ? this.#restart(child) : false;
   }
 
-  /** True: too many restarts, the supervisor shall end. */
+  /** Resolves to true if the restart intensity is exceeded and the supervisor must exit. */
   async #restart(child: Child): Promise<boolean> {
     child.restarting = false;
     if (this.#context.isTooMany()) {
@@ -133,7 +132,7 @@ export class StaticChildren implements ChildKeeper {
     }
   }
 
-  /** Starts them one after the other up to the first that fails. */
+  /** Starts the children in order, and returns at the first failure. */
   async #start(children: readonly Child[]): Promise<{ child: Child; reason: unknown } | null> {
     for (const child of children) {
       const result = await startChildProcess(this.#self, child.spec.start);
@@ -152,7 +151,7 @@ export class StaticChildren implements ChildKeeper {
     if (!child.active && child.restart === 'temporary') this.#forget(child);
   }
 
-  /** Ends them in that order; what is temporary is not coming back. */
+  /** Stops the children in the given order, and removes the temporary children. */
   async #end(children: readonly Child[]): Promise<void> {
     for (const child of children) {
       child.restarting = false;
@@ -260,12 +259,12 @@ export class StaticChildren implements ChildKeeper {
   }
 }
 
-/** `{ok, Pid}`, `{ok, Pid, Info}`, `{ok, undefined}` for ignore, `{error, Reason}`. */
+/** Returns `{ok, Pid}`, `{ok, Pid, Info}` or `{error, Reason}`. `ignore` becomes `{ok, undefined}`. */
 export function readyTerm(result: StartResult): unknown {
   return result.kind === 'ignore' ? tuple2(OK, undefined) : startTerm(result);
 }
 
-/** OTP's record of a child that has no process, as it stands in the reason of a start that failed. */
+/** Returns OTP's `child` record without a pid, as it appears in the reason of a failed start. */
 function childTerm(spec: CheckedSpec): unknown {
   return tuple(
     CHILD,

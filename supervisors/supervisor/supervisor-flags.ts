@@ -1,4 +1,4 @@
-/** A supervisor's flags: types, defaults and OTP's checks. */
+/** The types, defaults and validation of supervisor flags. */
 import { describeTerm, nameAtom, textOf, tuple2, type OptionNames } from '../../runtime/internal.ts';
 import { isStruct } from '../../runtime/erlang/index.ts';
 import {
@@ -12,23 +12,33 @@ import {
 import { ChildSpecError, renderOtpError } from '../errors.ts';
 
 /**
- * `oneForOne`: only the child that ended restarts. `oneForAll`: all do. `restForOne`: it and those started after it.
- * `simpleOneForOne`: no children at first, one spec as the template of all that `startChild` adds.
+ * Selects which children restart when a child exits.
+ *
+ * - `oneForOne`: only that child.
+ * - `oneForAll`: all children.
+ * - `restForOne`: that child and the children that were started after it.
+ * - `simpleOneForOne`: only that child. The supervisor starts empty, and its single child spec is the template for
+ *   `startDynamicChild`.
  */
 export type Strategy = 'oneForOne' | 'oneForAll' | 'restForOne' | 'simpleOneForOne';
 
+/**
+ * The restart policy of a supervisor.
+ *
+ * Source: OTP 25, `supervisor:sup_flags()`.
+ */
 export interface SupervisorFlags {
-  /** Default `oneForOne`. */
+  /** Default: `oneForOne`. */
   readonly strategy?: Strategy;
-  /** How many restarts within `periodMs` are borne; with one more the supervisor ends. Default 1. */
+  /** The maximum number of restarts within `periodMs`. One more makes the supervisor exit. Default: 1. */
   readonly intensity?: number;
-  /** Default 5000. */
+  /** The window for `intensity`, in milliseconds. Default: 5000. */
   readonly periodMs?: number;
-  /** Default `never`. */
+  /** Whether the exit of significant children shuts down the supervisor. Default: `never`. */
   readonly autoShutdown?: AutoShutdown;
 }
 
-/** What a supervisor's init returns: flags and children in the order of their start. */
+/** The result of a supervisor's `init`: the flags, and the child specs in start order. */
 export interface SupervisorInit extends SupervisorFlags {
   readonly children: readonly ChildSpec[];
 }
@@ -39,7 +49,11 @@ export const STRATEGIES: Words<Strategy> = createWords(['oneForOne', 'oneForAll'
 
 const FLAGS: OptionNames = { strategy: true, intensity: true, periodMs: true, autoShutdown: true, children: true };
 
-/** `more`: what a supervisor of another kind has besides. @throws ChildSpecError `bad_supervisor_flags` */
+/**
+ * Validates flags and applies their defaults. `more` lists additional allowed fields.
+ *
+ * @throws ChildSpecError `bad_supervisor_flags`
+ */
 export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags {
   const fields = readFields(given);
   if (fields === null) {
@@ -50,7 +64,7 @@ export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags
       reason('invalid_type', given),
     );
   }
-  // OTP passes over what it does not know
+  // As in OTP, unknown fields of an Erlang map are ignored.
   const unknown = isPlain(given) ? explainUnknown(given, { ...FLAGS, ...more }) : null;
   if (unknown !== null)
     throw new ChildSpecError(
@@ -73,14 +87,14 @@ export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags
   return { strategy: strategyWord, intensity: intensity as number, periodMs, autoShutdown: autoWord };
 }
 
-/** @throws ChildSpecError `bad_supervisor_flags`, whose reason begins with `why` */
+/** @throws ChildSpecError `bad_supervisor_flags`, with the reason `{why, given}` */
 export function checkAutoShutdown(given: unknown, why = 'badarg'): AutoShutdown {
   const word = AUTO_SHUTDOWNS.read(given);
   if (word !== undefined) return word;
   throw flagsError('autoShutdown', given, AUTO_SHUTDOWNS.describe(), reason(why, given));
 }
 
-/** Our flags as they are; OTP's map with its names, and its period in seconds, as ours. */
+/** Returns a plain object unchanged. Converts the keys of an OTP map, and its period from seconds to milliseconds. */
 function readFields(given: unknown): Record<string, unknown> | null {
   const entries = given instanceof Map ? given : isStruct(given) ? Object.entries(given) : null;
   if (entries === null) return isPlain(given) ? given : null;

@@ -49,10 +49,10 @@ export const GET_CHILDSPEC: Atom = nameAtom('get_childspec');
 const TRY_AGAIN_RESTART = nameAtom('try_again_restart');
 const INIT = nameAtom('init');
 
-/** What the user's class has to say. */
+/** The callbacks of the application's supervisor class. */
 interface SupervisorCallbacks {
   init(args: unknown, self: Self): unknown;
-  /** What reports call it; default: the name of its class. */
+  /** The name in reports. Default: the name of the class. */
   readonly name?: string;
 }
 
@@ -94,7 +94,7 @@ export class SupervisorProcess implements ServerCallbacks {
 
   #createContext(flags: CheckedFlags): KeeperContext {
     const self = this.#self;
-    // The clock of the process's own thread, which a simulation drives.
+    // Use the scheduler's clock, which a simulation controls.
     const { scheduler } = innerOf(self);
     const now = (): number => scheduler.env.now();
     const restarts = new RestartWindow(flags.intensity, flags.periodMs);
@@ -104,7 +104,7 @@ export class SupervisorProcess implements ServerCallbacks {
       exits: this.#exits,
       now,
       isTooMany: () => restarts.add(now()),
-      // not copied: an id may be a class
+      // Deliver the message without copying it, because an id may be a class.
       tryAgainLater: (id) => scheduler.find(self.pid)?.deliver(tuple2(GEN_CAST, tuple2(TRY_AGAIN_RESTART, id))),
       report: (context, reason, id, pid) => reportChild(self, context, reason, id, pid),
       isAlive: (pid) => mayLive(self, pid),
@@ -178,13 +178,13 @@ export class SupervisorProcess implements ServerCallbacks {
   }
 }
 
-/** What an init returned, in parts. */
+/** The flags and children that `init` returned, before validation. */
 interface GivenInit {
   readonly flags: unknown;
   readonly children: readonly unknown[];
 }
 
-/** Checks what an init returned and makes what keeps the children, or gives the reason why the start fails. */
+/** Validates the result of `init`. Returns the `ChildKeeper`, or the reason why the start fails. */
 export type KeeperMaker = (
   given: GivenInit,
   createContext: (flags: CheckedFlags) => KeeperContext,
@@ -209,7 +209,7 @@ const makeNamedKeeper: KeeperMaker = (given, createContext) => {
   }
 };
 
-/** What an init returned: flags and children in one object, or OTP's `{ok, {Flags, Children}}`. */
+/** Accepts an object with flags and children, or OTP's `{ok, {Flags, Children}}`. */
 function readInit(returned: unknown): GivenInit | undefined {
   if (isTagged(returned, OK, 2) && isTuple(returned[1]) && returned[1].length === 2) {
     const [flags, children] = returned[1];
@@ -225,14 +225,14 @@ function readInit(returned: unknown): GivenInit | undefined {
 
 const START_CHILD: Atom = nameAtom('start_child');
 
-/** Where it is known whom to ask this leaves at once: what the process sends next must not overtake it. */
+/** Sends synchronously if the name resolves synchronously, so that the caller's next message cannot overtake it. */
 export async function askToStart(self: Self, to: ServerRef, pack: (place: Place) => unknown): Promise<unknown> {
   const found = resolveServer(self, to);
   const place = placeOfTarget(self, found instanceof Promise ? await found : found);
   return callServer(self, to, tuple2(START_CHILD, pack(place)), Infinity);
 }
 
-/** @throws `badarg` for a function that would have to leave its thread */
+/** Prepares a child spec for sending. @throws `badarg` if a start function would have to leave its thread */
 export function packSpec(place: Place, spec: ChildSpec): unknown {
   const { start } = spec;
   if (place === 'thread' && isCode(start)) {
@@ -248,7 +248,7 @@ export function packSpec(place: Place, spec: ChildSpec): unknown {
   return packData(place, isCode(start) ? { ...spec, start: packClass(start) } : spec);
 }
 
-/** A specification without code, or the arguments of a child. */
+/** Prepares a spec that contains no code, or the arguments of a child, for sending. */
 export function packData(place: Place, data: unknown): unknown {
   return place === 'away' ? data : new NodeLocal(copyTerm(data));
 }
@@ -259,7 +259,7 @@ function packClass(start: ClassStart): Start {
   return { ...moduleOf(start.server), ...place, ...named, args: [start.args] };
 }
 
-/** Whether it is a function or a class, and no name of one. */
+/** Whether the start holds a function or class itself, rather than the name of an export. */
 function isCode(start: unknown): start is ClassStart | ((...args: never[]) => unknown) {
   return typeof start === 'function' || (typeof start === 'object' && start !== null && 'server' in start);
 }

@@ -1,19 +1,10 @@
 /**
- * A supervisor: a process that starts its children in order, starts them again when they end, and ends them in reverse
- * order, after OTP's supervisor.
+ * The `Supervisor` class and the static methods that call a supervisor. The process is in supervisor-process.ts.
  *
- * ```ts
- * const tree = await Supervisor.startLink({
- *   strategy: 'oneForOne',
- *   children: [Counter.childSpec(0), { id: 'ticker', start: (self) => self.spawnLink(ticker) }],
- * });
- * ```
- *
- * or as a class whose `init(args)` returns the flags and children. A start function must give a process that is linked
- * to the supervisor. More than `intensity` restarts within `periodMs` end the supervisor, with reason `shutdown`, and
- * leave it to its own supervisor.
- *
- * Source: OTP 25, supervisor(3).
+ * Invariants:
+ * - A supervisor traps exits, and handles one request or exit at a time.
+ * - Unless it is killed, a supervisor exits only after all of its children have exited.
+ * - A request from another node can never make a supervisor load a module that the request names.
  */
 import { definedOf, invalidType, nameAtom, textOf, tuple2, unwrapSelf } from '../../runtime/internal.ts';
 import { isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
@@ -48,7 +39,10 @@ import { pidOf, START_OPTIONS, type Starter, type StartArguments } from '../star
 import { checkAutoShutdown, type SupervisorInit } from './supervisor-flags.ts';
 import { stopServer } from '../server/system.ts';
 
-/** One child as `whichChildren` lists it; `id` undefined for the children of a `simpleOneForOne`. */
+/**
+ * A child as listed by `whichChildren`. `id` is undefined for the children of a `simpleOneForOne` supervisor or a
+ * `DynamicSupervisor`. `pid` is undefined unless the child is running.
+ */
 export interface ChildInfo {
   readonly id: unknown;
   readonly pid: Pid | undefined;
@@ -57,6 +51,7 @@ export interface ChildInfo {
   readonly modules: unknown;
 }
 
+/** The result of `countChildren`: the numbers of child specs, running children, supervisors and workers. */
 export interface ChildCount {
   readonly specs: number;
   readonly active: number;
@@ -64,7 +59,7 @@ export interface ChildCount {
   readonly workers: number;
 }
 
-/** What init takes, if anything; of the class as it stands, which infers as unknown, flags and children. */
+/** The argument type of `init`. For the base class, it is inferred as unknown and replaced by `SupervisorInit`. */
 type ArgsOf<S> = S extends { init: (...args: infer P) => unknown }
   ? P extends []
     ? unknown
@@ -73,37 +68,56 @@ type ArgsOf<S> = S extends { init: (...args: infer P) => unknown }
       : P[0]
   : never;
 
-/** A supervisor class: constructed without arguments, once per process. */
+/** A supervisor class. Each process constructs one instance, without arguments. */
 export interface SupervisorClass<S extends Supervisor<unknown> = Supervisor<unknown>> extends RunnableClass {
   new (): S;
 }
 
 /**
- * A process that starts its children in order, starts them again when they end, and ends them in reverse.
+ * A process that starts its children in order, restarts them when they exit, and stops them in reverse order.
  *
  * ```ts
- * const tree = await Supervisor.startLink({ strategy: 'oneForOne', children: [Counter.childSpec(0)] });
+ * const tree = await Supervisor.startLink({
+ *   strategy: 'oneForOne',
+ *   children: [Counter.childSpec(0), { id: 'ticker', start: (self) => self.spawnLink(ticker) }],
+ * });
  * ```
+ *
+ * Alternatively, extend this class and return the flags and children from `init`. A start function must return a
+ * process that is linked to the supervisor. After more than `intensity` restarts within `periodMs` (default: 1 in 5 s),
+ * the supervisor stops its children and exits with `shutdown`. Its own supervisor then handles the failure.
+ *
+ * Requests to a supervisor have no timeout. They reject with a CallError if the supervisor does not exist (`noproc`),
+ * exits (`exit`), or is on an unreachable node (`noconnection`).
+ *
+ * Source: OTP 25, `supervisor`.
  */
 export class Supervisor<Args = SupervisorInit> {
-  /** What `init` returns when there is nothing to supervise: `startLink` rejects with `ignore`. */
+  /** Return this from `init` to exit normally instead of starting. `startLink` then rejects with `ignore`. */
   static readonly ignore: Atom = IGNORE;
 
-  /** Called first, in the new process, which it is given too. As it stands, `args` is the answer. */
+  /**
+   * Runs first in the new process and returns the flags and children. By default, it returns `args`.
+   *
+   * Source: OTP 25, the `init/1` callback of `supervisor`.
+   */
   init(args: Args, _self?: Self): MaybePromise<SupervisorInit | Atom> {
     return args as SupervisorInit;
   }
 
   /**
-   * Starts a supervisor linked to the caller and resolves when all its children have started. From outside any process:
-   * without a link.
+   * Starts a supervisor that is linked to the caller, and resolves to its pid when all children have started. If a
+   * child fails to start, the earlier children are stopped. Outside a process, no link is created.
    *
    * ```ts
    * const tree = await Supervisor.startLink({ children: [Counter.childSpec(0)] });
    * ```
    *
-   * @throws StartError (rejects): `start_failed` with OTP's reasons (`{shutdown, {failed_to_start_child, Id, Why}}`,
-   * `{start_spec, _}`, `{supervisor_data, _}`), `already_started`, `ignore`. Children that had started are ended again.
+   * Source: OTP 25, `supervisor:start_link/3`.
+   *
+   * @throws StartError (rejects) `already_started`, `ignore`, `timeout` or `start_failed`. The `reason` of
+   * `start_failed` is `{shutdown, {failed_to_start_child, Id, Why}}` for a child that failed, `{start_spec, _}` for an
+   * invalid spec, and `{supervisor_data, _}` for invalid flags.
    */
   static startLink<T extends SupervisorClass>(
     this: T,
@@ -114,7 +128,7 @@ export class Supervisor<Args = SupervisorInit> {
     );
   }
 
-  /** @internal runs an instance in the process `self`, which was made for it */
+  /** @internal Runs an instance in the new process `self`. */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     return runServer(self, new SupervisorProcess(self, new this<unknown>()), args, starter, name);
   }
@@ -127,11 +141,13 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * The spec of this supervisor as a child of another, as `GenServer.childSpec`.
+   * Returns a child spec of type `supervisor` that starts this class. The default id is the name of the class.
    *
    * ```ts
    * const children = [Supervisor.childSpec({ children: [Counter.childSpec(0)] }, { id: 'inner' })];
    * ```
+   *
+   * Source: Elixir 1.14, the `child_spec/1` that `use Supervisor` defines.
    */
   static childSpec<T extends SupervisorClass>(
     this: T,
@@ -141,17 +157,21 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Adds a child and starts it; with `simpleOneForOne` use `startDynamicChild`. Resolves to undefined when its start
-   * was ignored. A spec with a function is for supervisors of the caller's thread; others need a class with `static
-   * module` or a module start. Of another node only its own processes can add children (`notsup`). A supervisor that
-   * ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Adds a child and starts it. Resolves to its pid, or to undefined if its start returned `ignore`. For a
+   * `simpleOneForOne` supervisor, use `startDynamicChild`.
+   *
+   * A start function works only with a supervisor on the caller's thread. For another thread, use a class with
+   * `static module`, or `{ module, exported, args }`. A supervisor on another node refuses with `notsup`.
    *
    * ```ts
    * const pid = await Supervisor.startChild(tree, Counter.childSpec(0, { id: 'second' }));
    * ```
    *
-   * @throws SupervisorError (rejects): `already_started` (with `pid`), `already_present`, `bad_child_spec`,
-   * `start_failed`; CallError
+   * Source: OTP 25, `supervisor:start_child/2`.
+   *
+   * @throws SupervisorError (rejects) `already_started` (with `pid`), `already_present`, `start_failed`, `notsup`
+   * @throws ChildSpecError (rejects) `bad_child_spec`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static startChild(supervisor: ServerRef, spec: ChildSpec, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startChild', CALLER_OPTIONS, async (self) => {
@@ -163,16 +183,20 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Starts a child of a `simpleOneForOne` from its template and these arguments. A start function gets them after its
-   * own. A class has one argument, and these take the place of the template's: one as it is, several as a list. A
-   * supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there
-   * is no time-out.
+   * Starts a child from the template of a `simpleOneForOne` supervisor. Resolves to its pid, or to undefined if its
+   * start returned `ignore`.
+   *
+   * A start function receives `args` after its own arguments. For a class, `args` replaces the template's argument:
+   * `init` receives a single element directly, and several elements as a list.
    *
    * ```ts
    * const pid = await Supervisor.startDynamicChild(tree, ['lobby']);
    * ```
    *
-   * @throws SupervisorError, CallError; `badarg` when `args` is no list
+   * Source: OTP 25, `supervisor:start_child/2` with a list of arguments.
+   *
+   * @throws SupervisorError (rejects) `already_started`, `start_failed`; `badarg` if `args` is not an array
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static startDynamicChild(
     supervisor: ServerRef,
@@ -180,7 +204,7 @@ export class Supervisor<Args = SupervisorInit> {
     options?: CallerOptions,
   ): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.startDynamicChild', CALLER_OPTIONS, async (self) => {
-      // a supervisor of another kind would take anything else for a specification of this node's own
+      // Other kinds of supervisor would accept a value that is not an array as a trusted, local child spec.
       if (!Array.isArray(args)) throw invalidType('Supervisor.startDynamicChild', 'args', 'an array', args);
       const answer = await askToStart(self, supervisor, (place) => packData(place, args));
       const wantsSpec = isTagged(answer, ERROR, 2) && isTagged(answer[1], nameAtom('invalid_child_spec'), 2);
@@ -189,15 +213,17 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Ends a child, by id (of a `simpleOneForOne`: by pid). Its spec stays unless it is temporary.
-   * A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`;
-   * there is no time-out.
+   * Stops a child, and resolves when it has exited. Its spec is kept unless the child is temporary. For a
+   * `simpleOneForOne` supervisor, pass the child's pid as `id`.
    *
    * ```ts
    * await Supervisor.terminateChild(tree, 'second');
    * ```
    *
-   * @throws SupervisorError `not_found`
+   * Source: OTP 25, `supervisor:terminate_child/2`.
+   *
+   * @throws SupervisorError (rejects) `not_found`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static terminateChild(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<void> {
     return inProcess(options, 'Supervisor.terminateChild', CALLER_OPTIONS, async (self) =>
@@ -206,15 +232,16 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Starts a child that has no process.
-   * A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`;
-   * there is no time-out.
+   * Starts a stopped child again. Resolves to its pid, or to undefined if its start returned `ignore`.
    *
    * ```ts
    * const pid = await Supervisor.restartChild(tree, 'second');
    * ```
    *
-   * @throws SupervisorError `not_found`, `running`, `restarting`, `start_failed`
+   * Source: OTP 25, `supervisor:restart_child/2`.
+   *
+   * @throws SupervisorError (rejects) `not_found`, `running`, `restarting`, `start_failed`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static restartChild(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'Supervisor.restartChild', CALLER_OPTIONS, async (self) =>
@@ -223,14 +250,16 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Forgets the spec of a child that has no process. A supervisor that ends, or whose node is lost, rejects it with a
-   * CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Deletes the spec of a stopped child.
    *
    * ```ts
    * await Supervisor.deleteChild(tree, 'second');
    * ```
    *
-   * @throws SupervisorError `not_found`, `running`, `restarting`
+   * Source: OTP 25, `supervisor:delete_child/2`.
+   *
+   * @throws SupervisorError (rejects) `not_found`, `running`, `restarting`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static deleteChild(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<void> {
     return inProcess(options, 'Supervisor.deleteChild', CALLER_OPTIONS, async (self) =>
@@ -239,12 +268,15 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * The children, last started first. A supervisor that ends, or whose node is lost, rejects it with a CallError
-   * `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Lists the children in reverse start order. The children of a `simpleOneForOne` supervisor have no defined order.
    *
    * ```ts
    * const [last] = await Supervisor.whichChildren(tree);
    * ```
+   *
+   * Source: OTP 25, `supervisor:which_children/1`.
+   *
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static whichChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildInfo[]> {
     return inProcess(options, 'Supervisor.whichChildren', CALLER_OPTIONS, async (self) => {
@@ -254,12 +286,15 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * How many specs, live processes, supervisors and workers it has. A supervisor that ends, or whose node is lost,
-   * rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Counts the child specs, the running children, the supervisors and the workers.
    *
    * ```ts
    * const { active } = await Supervisor.countChildren(tree);
    * ```
+   *
+   * Source: OTP 25, `supervisor:count_children/1`.
+   *
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static countChildren(supervisor: ServerRef, options?: CallerOptions): Promise<ChildCount> {
     return inProcess(options, 'Supervisor.countChildren', CALLER_OPTIONS, async (self) => {
@@ -269,14 +304,17 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * The spec of a child as OTP's map, a struct: `start` and words are terms. A supervisor that ends, or whose node is
-   * lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Resolves to the spec of a child in the form of OTP's map. `start` is `{Module, Function, Args}`, and values such as
+   * `permanent` are atoms.
    *
    * ```ts
    * const spec = await Supervisor.getChildSpec(tree, 'second');
    * ```
    *
-   * @throws SupervisorError `not_found`
+   * Source: OTP 25, `supervisor:get_childspec/2`.
+   *
+   * @throws SupervisorError (rejects) `not_found`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static getChildSpec(supervisor: ServerRef, id: unknown, options?: CallerOptions): Promise<object> {
     return inProcess(options, 'Supervisor.getChildSpec', CALLER_OPTIONS, async (self) => {
@@ -286,23 +324,27 @@ export class Supervisor<Args = SupervisorInit> {
   }
 
   /**
-   * Checks specs without a supervisor.
+   * Validates child specs without starting anything. If `autoShutdown` is given, `significant` is checked against it.
    *
-   * @throws ChildSpecError `bad_child_spec`; `bad_supervisor_flags` for an `autoShutdown` that is none
+   * Source: OTP 25, `supervisor:check_childspecs/2`.
+   *
+   * @throws ChildSpecError `bad_child_spec`, or `bad_supervisor_flags` for an invalid `autoShutdown`
    */
   static checkChildSpecs(specs: readonly unknown[], autoShutdown: AutoShutdown | null = null): void {
     checkChildSpecs(specs, autoShutdown === null ? null : checkAutoShutdown(autoShutdown));
   }
 
   /**
-   * Ends a supervisor and its children, last started first; resolves when all are gone.
-   * After `timeoutMs` (default: for ever) it goes on ending.
+   * Stops the children in reverse order and then the supervisor, and resolves when all have exited. There is no timeout
+   * by default. After a timeout, the shutdown continues.
    *
    * ```ts
    * await Supervisor.stop(tree);
    * ```
    *
-   * @throws CallError `noproc`, `timeout`, `exit`
+   * Source: Elixir 1.14, `Supervisor.stop/3`.
+   *
+   * @throws CallError (rejects) as `GenServer.stop` does
    */
   static stop(
     supervisor: ServerRef,

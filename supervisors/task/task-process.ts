@@ -1,7 +1,6 @@
 /**
- * Tasks that do not start in their owner's hands - on another thread, under a supervisor: the process waits until its
- * owner has told it the reference that its result is to go to. If the owner ends first, so does the task, with
- * `{shutdown, Reason}`.
+ * The process of a task that runs on another thread or under a supervisor. The task waits until its owner sends the
+ * reference for the result. If the owner exits first, the task exits with `{shutdown, Reason}`.
  */
 import { assertAlive, innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import {
@@ -23,7 +22,7 @@ export function sendGo(self: Self, pid: Pid, ref: Ref): void {
   self.send(pid, tuple2(GO, ref));
 }
 
-/** The body of a task that waits for its owner. */
+/** Waits for the owner's reference, runs the task and sends the result. */
 export async function runWaitingTask(self: Self, owner: Pid, fn: (self: Self) => unknown): Promise<void> {
   const monitor = self.monitor(owner);
   const isDownOfOwner = isDown(monitor);
@@ -34,7 +33,7 @@ export async function runWaitingTask(self: Self, owner: Pid, fn: (self: Self) =>
   self.demonitor(monitor, { flush: true });
   const ref = message[1] as Ref;
   self.send(ref, tuple2(ref, await fn(self)));
-  // at once: who has the result may ask its supervisor for the place
+  // Exit immediately. An owner that has the result may start another task, and this task counts toward `maxChildren`.
   innerOf(self).end(Exit.normal);
 }
 
@@ -44,12 +43,12 @@ export function startPlacedTask(self: Self, start: ModuleStart, options: PlacedS
 }
 
 /**
- * The body of a task that was placed on a thread, started by its name.
+ * The entry point of a task that is given by module and export. It is spawned by its export name.
  *
  * @public
  */
 export function runPlacedTask(self: Self, start: ModuleStart, owner: Pid | null): Promise<unknown> {
-  // loaded when the owner watches, who else would hear only `noproc` of a failure
+  // Load the module only after the owner monitors the task. Otherwise a load failure would be reported as `noproc`.
   const run = async (): Promise<unknown> => {
     const fn = await loadFunction(self, start, 'task');
     assertAlive(self);

@@ -1,30 +1,30 @@
-/** What a task gives its owner: a message `{Ref, Result}`, or the DOWN of the monitor with that reference. */
+/** Recognizes the messages that an owner receives from a task: `{Ref, Result}`, or a DOWN with the same reference. */
 import { isRef, isTuple, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 import { sameRef } from '../../runtime/internal.ts';
 import { DOWN } from '../atoms.ts';
 import { describeDown } from '../server/call.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 
-/** Runs in the task's process. */
+/** The function that a task runs. `self` is the task's process. */
 export type TaskFunction<Result> = (self: Self) => MaybePromise<Result>;
 
-/** How a task ended. */
+/** The result of a task (`ok`), or the reason why it exited without a result (`exit`). */
 export type TaskOutcome<Result> =
   { readonly kind: 'ok'; readonly value: Result } | { readonly kind: 'exit'; readonly reason: unknown };
 
-/** What is needed to know a task's messages. */
+/** The fields that identify a task's messages. */
 export interface TaskHandle {
   readonly pid: Pid;
   readonly ref: Ref;
 }
 
-/** Whether `message` is the result of the task with that reference, or its end. */
+/** Whether `message` is the result or the DOWN of the task with this reference. */
 export function isResultOf(ref: Ref, message: unknown): message is readonly unknown[] {
   const found = refOfResult(message);
   return found !== null && sameRef(found, ref);
 }
 
-/** The reference of the task whose result or end that would be. */
+/** Returns the reference of a result or DOWN message, and null for any other message. */
 export function refOfResult(message: unknown): Ref | null {
   if (!isTuple(message)) return null;
   if (message.length === 2) return isRef(message[0]) ? message[0] : null;

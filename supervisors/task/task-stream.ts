@@ -1,7 +1,7 @@
 /**
- * Many tasks over a list of items, a bounded number at once. A process of its own starts them, keeps their deadlines,
- * and ends them when its consumer ends or stops asking. What is started but not yet taken by the consumer counts as
- * running, so that a slow consumer is never flooded.
+ * Runs one task per item with bounded concurrency. A separate process starts the tasks, enforces their timeouts, and
+ * kills them when the consumer exits or stops iterating. For backpressure, a finished task counts toward the limit
+ * until the consumer has taken its outcome.
  */
 import { availableParallelism } from 'node:os';
 import {
@@ -24,19 +24,24 @@ import { CallError, otpError, renderOtpError } from '../errors.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { readOutcome, refOfResult, type TaskFunction, type TaskHandle, type TaskOutcome } from './task-result.ts';
 
+/**
+ * The options of `Task.asyncStream`.
+ *
+ * Source: Elixir 1.14, the options of `Task.async_stream/3`.
+ */
 export interface StreamOptions {
-  /** Default: the number of processors. */
+  /** The maximum number of tasks that run at once. Default: the number of processors. */
   readonly maxConcurrency?: number;
   /**
-   * Outcomes in the order of the items (default), or as they come. In order, the work goes on behind a slow item for at
-   * most 16 times `maxConcurrency` items.
+   * Whether outcomes are yielded in item order rather than completion order. While an ordered stream waits for a slow
+   * item, it runs ahead by at most 16 times `maxConcurrency` items. Default: true.
    */
   readonly ordered?: boolean;
-  /** How long one task may take; default 5000. */
+  /** How long each task may take, in milliseconds. Default: 5000. */
   readonly timeoutMs?: number;
   /**
-   * What a task that takes longer does: `exit` ends the stream with an error (default), `killTask` gives `{ kind:
-   * 'exit', reason: timeout }`.
+   * What happens when a task times out. `exit` (the default) ends the stream with the CallError `timeout`. `killTask`
+   * kills the task and yields an `exit` outcome with the reason `timeout`.
    */
   readonly onTimeout?: 'exit' | 'killTask';
 }
@@ -50,7 +55,7 @@ export const STREAM: Readonly<Record<keyof StreamOptions, true>> = {
 
 interface RunOptions extends StreamOptions {
   readonly self?: Self;
-  /** A task that fails ends the consumer's process, unless that traps exits. */
+  /** Whether a failed task ends the consumer's process, unless that process traps exits. */
   readonly linked: boolean;
 }
 
@@ -70,7 +75,7 @@ interface Waiting<Result> {
 const WAKE: Atom = nameAtom('$wake');
 const LATE: Atom = nameAtom('$late');
 const STREAM_TIMEOUT_MS = 5000;
-/** While the consumer waits for a slow task the others go on, and their results are kept. */
+/** Limits how far the stream runs ahead of a slow task, as a multiple of `maxConcurrency`. */
 const AHEAD_TIMES = 16;
 
 export async function* streamTasks<Item, Result>(
@@ -106,18 +111,18 @@ class Stream<Item, Result> {
   readonly #options: RunOptions;
   readonly #owner: Self | undefined;
   #process: Self | null = null;
-  /** By their references. */
+  /** The running tasks, by reference key. */
   readonly #running: Map<string, Entry<Result>> = new Map();
-  /** In the order in which the consumer gets them. */
+  /** The entries in the order in which the consumer receives them. */
   readonly #due: Fifo<Entry<Result>> = new Fifo();
-  /** Started and not yet given to the consumer. */
+  /** The number of tasks that have started and whose outcome the consumer has not taken. */
   #openCount = 0;
   readonly #items: Item[] = [];
   #pulling = false;
   #exhausted = false;
   #isSourceClosed = false;
   #stopped = false;
-  /** Its process is over: nothing is started or finished any more. */
+  /** Whether the stream's process has finished. No task is started or collected after that. */
   #over = false;
   #failure: { readonly error: unknown } | null = null;
   #consumer: Waiting<Result> | null = null;
@@ -147,7 +152,7 @@ class Stream<Item, Result> {
     this.#ordered = ordered;
     this.#timeoutMs = timeoutMs;
     this.#options = options;
-    // one that has ended only lends its context, as to the handlers of a web server
+    // A dead process cannot be the owner. It may still be current, as in the handlers of a web server that it started.
     const around = currentSelf();
     this.#owner = options.self ?? (around !== undefined && innerOf(around).alive ? around : undefined);
   }
@@ -159,11 +164,12 @@ class Stream<Item, Result> {
     if (process !== undefined) process.onEnd = (reason) => this.#onEnd(reason);
   }
 
-  /** One that is killed does not get to the end of its function. */
+  /** Cleans up if the stream's process is terminated, because `#run` then never reaches its `finally`. */
   #onEnd(reason: unknown): void {
     if (this.#over) return;
     this.#fail(otpError('stream_killed', {}));
-    // at a stop who waits goes on waiting, as in a receive: a rejection would cut the program's own end short
+    // If the node is stopping, the consumer keeps waiting, as in a receive. A rejection could abort a graceful
+    // shutdown.
     if (reason !== Exit.killed) this.#consumer = null;
     this.#close().catch(() => undefined);
   }
@@ -175,7 +181,7 @@ class Stream<Item, Result> {
     await this.#closeSource();
   }
 
-  /** The next outcome, null at the end. */
+  /** Resolves to the next outcome, or to null at the end of the stream. */
   next(): Promise<TaskOutcome<Result> | null> {
     return new Promise((resolve, reject) => {
       this.#consumer = { resolve, reject };
@@ -186,10 +192,10 @@ class Stream<Item, Result> {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    // first: it must not take the ends of its tasks for failures
+    // Wake the stream's process first, so that it does not treat the killed tasks as failures.
     this.#wake();
     if (!this.#over) this.#killTasks();
-    // a generator that waits for its next item cannot be closed before that comes
+    // An async generator cannot be closed while its `next()` is pending.
     if (!this.#pulling && this.#failure === null) await this.#closeSource();
   }
 
@@ -234,7 +240,7 @@ class Stream<Item, Result> {
     return this.#running.size < this.#maxConcurrency && this.#openCount < openMax;
   }
 
-  /** Pulls items while there is room; of a slow source one at a time, without waiting for it. */
+  /** Starts tasks while there is capacity. An async source is pulled one item at a time, without blocking the loop. */
   async #startMore(self: Self): Promise<void> {
     while (!this.#stopped && !this.#exhausted && this.#failure === null && this.#hasRoom) {
       if (this.#items.length === 0) this.#pull();
@@ -277,7 +283,7 @@ class Stream<Item, Result> {
     this.#finish(self, entry, readOutcome(entry.task, message as readonly unknown[]));
     const outcome = entry.outcome as TaskOutcome<Result> | null;
     if (outcome?.kind !== 'exit' || !this.#options.linked || this.#owner === undefined) return;
-    // as by a link; who traps exits has it among the outcomes
+    // Mimic a link. An owner that traps exits sees the failure only as an outcome.
     const owner = innerOf(this.#owner);
     if (!owner.trapping && outcome.reason !== Exit.normal) owner.end(outcome.reason);
   }
@@ -304,7 +310,7 @@ class Stream<Item, Result> {
 
   #deliver(): void {
     const consumer = this.#consumer;
-    // also when the owner was ended: the consumer may be a handler of a web server that it has started
+    // Deliver even if the owner has exited. The consumer may be a handler of a web server that the owner started.
     if (consumer === null) return;
     const entry = this.#due.first;
     if (entry !== undefined && entry.outcome !== null) {

@@ -1,15 +1,4 @@
-/**
- * A supervisor of tasks: they end with it, are never restarted, and a task that fails takes nobody with it unless it
- * was started with `async`.
- *
- * ```ts
- * const tasks = await TaskSupervisor.startLink();
- * const task = await TaskSupervisor.asyncNolink(tasks, () => risky());
- * const outcome = await Task.yield(task); // { kind: 'ok', value } or { kind: 'exit', reason }
- * ```
- *
- * Source: Elixir 1.14, Task.Supervisor.
- */
+/** `TaskSupervisor`: a `DynamicSupervisor` whose children are tasks. */
 import { assertKnown, nameAtom, type OptionNames } from '../../runtime/internal.ts';
 import type { Pid, Self } from '../../runtime/index.ts';
 import { inProcess, requireCaller, type CallerOptions } from '../start/caller.ts';
@@ -23,36 +12,46 @@ import { STREAM, type StreamOptions, streamTasks } from './task-stream.ts';
 import type { TaskFunction, TaskOutcome } from './task-result.ts';
 import { awaitable, type Task } from './task.ts';
 
+/** The options of a supervised task. */
 export interface SupervisedTaskOptions extends CallerOptions {
-  /** How the supervisor ends it; default 5000. */
+  /** How the supervisor stops the task. Default: 5000 ms. */
   readonly shutdown?: Shutdown;
 }
 
 /**
- * A function for a supervisor of the caller's thread; an exported one, called with the task's self and its args, for
- * any.
+ * The work of a supervised task. A function works only with a supervisor on the caller's thread.
+ * `{ module, exported, args }` works on any thread of the node, and is called as `fn(self, ...args)`.
  */
 export type SupervisedFunction<Result> = TaskFunction<Result> | ModuleStart;
 
 /**
- * A supervisor of tasks: they end with it and are never restarted.
+ * A supervisor for tasks. The tasks stop with the supervisor, and are not restarted by default. A failed task ends its
+ * caller only if it was started with `async`.
  *
  * ```ts
  * const tasks = await TaskSupervisor.startLink();
  * const task = await TaskSupervisor.asyncNolink(tasks, () => risky());
+ * const outcome = await Task.yield(task); // { kind: 'ok', value } or { kind: 'exit', reason }
  * ```
+ *
+ * Requests to a supervisor have no timeout. They reject with a CallError if the supervisor does not exist (`noproc`),
+ * exits (`exit`), or is on an unreachable node (`noconnection`).
+ *
+ * Source: Elixir 1.14, `Task.Supervisor`.
  */
 export class TaskSupervisor extends DynamicSupervisor {
   /**
-   * Starts a task linked to the supervisor and to the caller, which may await it. A supervisor that ends, or whose node
-   * is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Starts a task that is linked to both the supervisor and the calling process, which can await it.
    *
    * ```ts
    * const task = await TaskSupervisor.async(tasks, () => fetchPrice('tea'));
    * const price = await Task.await(task);
    * ```
    *
-   * @throws SupervisorError (rejects) `max_children`
+   * Source: Elixir 1.14, `Task.Supervisor.async/3`.
+   *
+   * @throws SupervisorError (rejects) `max_children`; `badarg` outside a process
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static async<Result>(
     supervisor: ServerRef,
@@ -69,13 +68,15 @@ export class TaskSupervisor extends DynamicSupervisor {
   }
 
   /**
-   * As `async` without the link to the caller: a task that fails is an outcome, not the caller's end. A supervisor that
-   * ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no time-out.
+   * Like `async`, but without a link to the caller. If the task fails, the caller keeps running, and `Task.yield`
+   * resolves to an `exit` outcome.
    *
    * ```ts
    * const task = await TaskSupervisor.asyncNolink(tasks, () => risky());
    * const outcome = await Task.yield(task);
    * ```
+   *
+   * Source: Elixir 1.14, `Task.Supervisor.async_nolink/3`.
    */
   static asyncNolink<Result>(
     supervisor: ServerRef,
@@ -87,15 +88,16 @@ export class TaskSupervisor extends DynamicSupervisor {
   }
 
   /**
-   * Starts a task that nobody waits for. `restart`: default temporary. Resolves to its pid when it runs. A supervisor
-   * that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit` or `noconnection`; there is no
-   * time-out.
+   * Starts a task whose result is discarded, and resolves to its pid. The default `restart` is `temporary`.
    *
    * ```ts
    * await TaskSupervisor.startTask(tasks, () => sendMail(user));
    * ```
    *
+   * Source: Elixir 1.14, `Task.Supervisor.start_child/3`.
+   *
    * @throws SupervisorError (rejects) `max_children`
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static startTask(
     supervisor: ServerRef,
@@ -108,12 +110,15 @@ export class TaskSupervisor extends DynamicSupervisor {
   }
 
   /**
-   * The pids of its tasks. A supervisor that ends, or whose node is lost, rejects it with a CallError `noproc`, `exit`
-   * or `noconnection`; there is no time-out.
+   * Resolves to the pids of the running tasks.
    *
    * ```ts
    * const running = await TaskSupervisor.children(tasks);
    * ```
+   *
+   * Source: Elixir 1.14, `Task.Supervisor.children/1`.
+   *
+   * @throws CallError (rejects) `noproc`, `exit`, `noconnection`
    */
   static async children(supervisor: ServerRef, options?: CallerOptions): Promise<Pid[]> {
     const all = await DynamicSupervisor.whichChildren(supervisor, options);
@@ -121,11 +126,14 @@ export class TaskSupervisor extends DynamicSupervisor {
   }
 
   /**
-   * As `Task.asyncStream`, with supervised tasks; one that fails is an outcome.
+   * Like `Task.asyncStream`, but the tasks are supervised and not linked to the caller. A failed task yields an `exit`
+   * outcome.
    *
    * ```ts
    * for await (const outcome of TaskSupervisor.asyncStream(tasks, urls, (url) => load(url))) console.log(outcome);
    * ```
+   *
+   * Source: Elixir 1.14, `Task.Supervisor.async_stream_nolink/4`.
    */
   static asyncStream<Item, Result>(
     supervisor: ServerRef,
@@ -177,8 +185,8 @@ async function startChildTask(
 }
 
 /**
- * The start function of a supervised task, for a supervisor on another thread. That one's `extraArguments` come first,
- * and must not be taken for the module.
+ * The start function of a supervised task that is given by module and export. It reads only the last two arguments,
+ * because the supervisor's `extraArguments` come first and must not be mistaken for the module.
  *
  * @public
  */

@@ -1,17 +1,10 @@
 /**
- * Runs a function once in its own process and returns the result.
+ * The `Task` class: starts a function in its own process and awaits the result.
  *
- * ```ts
- * const task = Task.async(() => fetchPrice('tea'));
- * const price = await Task.await(task);
- * ```
- *
- * A task is linked to the process that started it, its owner, and only the owner can await it. The result is a message
- * `{Ref, Result}`, which `Task.await` takes from the mailbox: a server that starts tasks sees it in `handleInfo`
- * instead (`Task.readResult`). After a timeout or a shutdown no late result arrives. It is given once, to all who
- * wait for it then; when one of them gives it up, the others get an `exit` with the reason `abandoned`.
- *
- * Source: Elixir 1.14, Task.
+ * Invariants:
+ * - Only the owner of a task receives its result.
+ * - The result is sent to an alias of the owner's monitor, so the owner gets either the result or a DOWN, never both.
+ * - Once a task is abandoned, its result is never delivered.
  */
 import {
   assertKnown,
@@ -57,8 +50,9 @@ import {
 } from './task-result.ts';
 import { STREAM, streamTasks, type StreamOptions } from './task-stream.ts';
 
+/** The options for awaiting tasks. */
 export interface TaskOptions extends CallerOptions {
-  /** How long to wait in all; default 5000, Infinity for ever. */
+  /** The total time to wait, in milliseconds, or `Infinity`. Default: 5000. */
   readonly timeoutMs?: number;
 }
 
@@ -66,22 +60,33 @@ const TASK_TIMEOUT_MS = 5000;
 const TASK: Atom = nameAtom('Task');
 
 /**
- * One-shot work in a process of its own, whose result comes back.
+ * Runs a function once in its own process and delivers the result.
  *
  * ```ts
  * const task = Task.async(() => fetchPrice('tea'));
  * const price = await Task.await(task);
  * ```
+ *
+ * A task is linked to the process that started it, which is its owner. Only the owner can await the task, and any other
+ * caller gets `badarg`. The result is a message `{Ref, Result}`, which `Task.await` takes from the mailbox. A server
+ * that does not await its task receives that message in `handleInfo`, and can decode it with `Task.readResult`.
+ *
+ * The result is delivered once, to all waits that are pending at that time. If one wait abandons the task, the others
+ * get an `exit` with the reason `abandoned`.
+ *
+ * Source: Elixir 1.14, `Task`.
  */
 export class Task<Result = unknown> implements TaskHandle {
+  /** The process that runs the task. */
   readonly pid: Pid;
-  /** The first element of its result's message. */
+  /** The reference that tags the result message. */
   readonly ref: Ref;
+  /** The process that started the task. */
   readonly owner: Pid;
-  /** @internal names the result for inference; nothing at run time */
+  /** @internal Carries the result type for inference. It does not exist at run time. */
   declare readonly '~result'?: Result;
 
-  /** @internal use `Task.async` */
+  /** @internal Use `Task.async`. */
   constructor(pid: Pid, ref: Ref, owner: Pid) {
     this.pid = pid;
     this.ref = ref;
@@ -89,25 +94,29 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * Starts `fn` in a process linked to the caller, on its thread.
+   * Starts `fn` in a process on the caller's thread, linked to the caller.
    *
    * ```ts
    * const task = Task.async(() => fetchPrice('tea'));
    * ```
    *
-   * @throws `badarg` outside of a process
+   * Source: Elixir 1.14, `Task.async/1`.
+   *
+   * @throws `badarg` outside a process
    */
   static async<Result>(fn: TaskFunction<Result>, options?: CallerOptions): Task<Result> {
     return startTask(requireCaller(options, 'Task.async'), fn, true);
   }
 
   /**
-   * As `async`, for an exported function, called with the task's self and `args`, on any thread. Resolves to the task
-   * when it runs; its module must load there.
+   * Like `async`, but runs an exported function as `fn(self, ...args)` on the given thread. Resolves when the process
+   * has been spawned. If the module cannot be loaded, the task fails.
    *
    * ```ts
    * const task = await Task.asyncPlaced({ module: import.meta.url, exported: 'render', args: [page] }, { thread: 1 });
    * ```
+   *
+   * Source: Elixir 1.14, `Task.async/3`, which has no choice of thread.
    */
   static async asyncPlaced(
     start: ModuleStart,
@@ -119,14 +128,16 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * The result of a task of this process. Only mail that has come since its start is looked through.
+   * Waits for the result of a task. The default timeout is 5000 ms. After a timeout, the task keeps running and its
+   * result is dropped. A failed task also ends its owner through the link, unless the owner traps exits.
    *
    * ```ts
    * const price = await Task.await(task, { timeoutMs: 1000 });
    * ```
    *
-   * @throws CallError (rejects): `timeout` (the task is not ended, its result is dropped), `exit`, `noconnection`. A
-   * task that ended also ends its owner through the link, unless that traps exits.
+   * Source: Elixir 1.14, `Task.await/2`.
+   *
+   * @throws CallError (rejects) `timeout`, or `exit` if the task exited without a result
    */
   static async await<Result>(task: Task<Result>, options: TaskOptions = {}): Promise<Result> {
     const { timeoutMs = TASK_TIMEOUT_MS } = options;
@@ -137,14 +148,16 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * The results in the order of the tasks; all must come within `timeoutMs`. The first that fails ends the wait, and
-   * the results of all others are dropped.
+   * Waits for several tasks with one timeout (default: 5000 ms), and resolves to their results in task order. The first
+   * failure ends the wait, and the other results are dropped.
    *
    * ```ts
    * const [tea, milk] = await Task.awaitMany([teaTask, milkTask]);
    * ```
    *
-   * @throws CallError (rejects)
+   * Source: Elixir 1.14, `Task.await_many/2`.
+   *
+   * @throws CallError (rejects) `timeout`, `exit`
    */
   static async awaitMany<Results extends readonly unknown[]>(
     tasks: { readonly [K in keyof Results]: Task<Results[K]> },
@@ -162,12 +175,14 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * How the task ended, or undefined after `timeoutMs`; it goes on and can be asked for again. A task that failed, or
-   * whose thread was lost, is an outcome of kind `exit`.
+   * Resolves to the outcome of a task, or to undefined after `timeoutMs` (default: 5000). After a timeout, the task
+   * keeps running and can be awaited again. If the task failed or its thread was lost, the outcome is an `exit`.
    *
    * ```ts
    * const outcome = await Task.yield(task, { timeoutMs: 100 });
    * ```
+   *
+   * Source: Elixir 1.14, `Task.yield/2`.
    */
   static yield<Result>(task: Task<Result>, options: TaskOptions = {}): Promise<TaskOutcome<Result> | undefined> {
     const self = ownerOf(task, options, 'Task.yield', CALL_OPTIONS);
@@ -175,11 +190,13 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * As `yield` for several within one `timeoutMs`.
+   * Like `yield`, for several tasks with one timeout. The outcomes are in task order.
    *
    * ```ts
    * const outcomes = await Task.yieldMany(tasks, { timeoutMs: 100 });
    * ```
+   *
+   * Source: Elixir 1.14, `Task.yield_many/2`.
    */
   static async yieldMany<Result>(
     tasks: readonly Task<Result>[],
@@ -190,13 +207,18 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * Unlinks the task and ends it: told to shut down and killed after `timeoutMs`, or killed at once. Resolves when it
-   * is gone, to its result if it had one, to undefined if it ended as told, else to its reason: `killed` when it took
-   * too long, `noproc` when it was awaited before.
+   * Unlinks and stops a task. The task gets the exit signal `shutdown`, and is killed after `shutdown` milliseconds
+   * (default: 5000). `brutalKill` kills it immediately. When the task has exited, the promise resolves to:
+   *
+   * - an `ok` outcome if the task had already produced a result;
+   * - undefined if the task exited as requested;
+   * - an `exit` outcome otherwise, with `killed` if it took too long, or `noproc` if it had already been awaited.
    *
    * ```ts
    * await Task.shutdown(task, 1000);
    * ```
+   *
+   * Source: Elixir 1.14, `Task.shutdown/2`.
    */
   static async shutdown<Result>(
     task: Task<Result>,
@@ -212,11 +234,13 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * Lets a task go on without its owner: unlinked, its result dropped.
+   * Unlinks a task and discards its result. The task keeps running.
    *
    * ```ts
    * Task.ignore(task);
    * ```
+   *
+   * Source: Elixir 1.14, `Task.ignore/1`.
    */
   static ignore(task: Task, options?: CallerOptions): void {
     const self = ownerOf(task, options, 'Task.ignore');
@@ -226,7 +250,8 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * How a task ended, if that is what `message` says: for servers, in `handleInfo`.
+   * Returns the outcome if `message` is the result or the DOWN message of this task, and undefined otherwise. Use it in
+   * a server's `handleInfo`.
    *
    * ```ts
    * const outcome = Task.readResult(task, message);
@@ -237,11 +262,13 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * Starts work that nobody waits for.
+   * Runs `fn` in an unlinked process and discards the result. It also works outside a process.
    *
    * ```ts
    * Task.start(() => sendMail(user));
    * ```
+   *
+   * Source: Elixir 1.14, `Task.start/1`.
    */
   static start(fn: TaskFunction<unknown>, options?: CallerOptions): Pid {
     assertKnown(options, CALLER_OPTIONS, 'Task.start');
@@ -250,36 +277,48 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 
   /**
-   * As `start`, linked to the caller: what a supervisor's start function returns.
+   * Like `start`, but links the task to the caller, as the start function of a supervised child must.
    *
    * ```ts
    * const pid = Task.startLink(() => sendMail(user));
    * ```
+   *
+   * Source: Elixir 1.14, `Task.start_link/1`.
+   *
+   * @throws `badarg` outside a process
    */
   static startLink(fn: TaskFunction<unknown>, options?: CallerOptions): Pid {
     return requireCaller(options, 'Task.startLink').spawnLink(fn);
   }
 
   /**
-   * The spec of a task as a child: temporary unless the options say otherwise.
+   * Returns the child spec of a task. The default id is `Task`, and the default `restart` is `temporary`.
    *
    * ```ts
    * const children = [Task.childSpec(() => warmCache(), { id: 'warm' })];
    * ```
+   *
+   * Source: Elixir 1.14, `Task.child_spec/1`.
    */
   static childSpec(fn: TaskFunction<unknown>, options: Omit<ChildOptions, keyof StartPlace> = {}): ChildSpec {
     return { id: 'Task', start: (self) => self.spawnLink(fn), restart: 'temporary', ...definedOf(options) };
   }
 
   /**
-   * Runs `fn` for each item in a process of its own, at most `maxConcurrency` at once, and gives the outcomes as they
-   * are asked for. Nothing starts before the first is asked for; when the loop is left early, what runs is killed.
-   * Works outside of any process too.
+   * Runs `fn` for each item in its own process, at most `maxConcurrency` at a time, and yields the outcomes. No task
+   * starts until iteration begins. Leaving the loop early kills the running tasks.
+   *
+   * A failed task ends the calling process, unless that process traps exits. If it does, or outside a process, the
+   * failure is yielded as an `exit` outcome.
    *
    * ```ts
    * const outcomes = Task.asyncStream(urls, (url) => load(url), { maxConcurrency: 4 });
    * for await (const outcome of outcomes) console.log(outcome);
    * ```
+   *
+   * Source: Elixir 1.14, `Task.async_stream/3`.
+   *
+   * @throws CallError (while iterating) `timeout` if a task takes longer than `timeoutMs` (default: 5000)
    */
   static asyncStream<Item, Result>(
     items: Iterable<Item> | AsyncIterable<Item>,
@@ -293,9 +332,9 @@ export class Task<Result = unknown> implements TaskHandle {
   }
 }
 
-/** @internal a task of `self` on its thread */
+/** @internal Starts a task that `self` owns, on the same thread. */
 function startTask<Result>(self: Self, fn: TaskFunction<Result>, link: boolean): Task<Result> {
-  // The process begins when this code has finished: by then the reference is there.
+  // The new process runs only after this function has returned, so `ref` is initialized by then.
   const pid = self.spawn(async (own) => reply(own, ref, await fn(own)), { link });
   const ref: Ref = monitorForAnswer(self, pid);
   return new Task<Result>(pid, ref, self.pid);
@@ -305,7 +344,7 @@ function reply(own: Self, ref: Ref, result: unknown): void {
   own.send(ref, tuple2(ref, result));
 }
 
-/** @internal the task that waits in `pid` for its owner to say where its result is to go */
+/** @internal Makes `self` the owner of the task that waits in `pid`, by sending it the reference for the result. */
 export function awaitable<Result>(self: Self, pid: Pid): Task<Result> {
   const ref = monitorForAnswer(self, pid);
   sendGo(self, pid, ref);
@@ -340,12 +379,12 @@ async function outcomesOf<Result>(
   return self === undefined ? new Map() : receiveEach(self, tasks, timeoutMs, goesOnAfter);
 }
 
-/** The time is up. A result that came between the deadline and the end of the alias still counts. */
+/** Handles a timeout. A result that arrived between the deadline and the removal of the alias is still used. */
 async function giveUp<Result>(self: Self, task: Task<Result>): Promise<TaskOutcome<Result> | undefined> {
   return abandon(self, task.ref, task.pid) ? undefined : receiveOutcome(self, task, 0);
 }
 
-/** `{Why, {Task, Function, [Pid, Timeout]}}`; without a reason the time is up. */
+/** The exit reason is `{Why, {Task, Function, [Pid, Timeout]}}`. An outcome without a reason means a timeout. */
 function createTaskError(
   fn: string,
   task: Task,
@@ -359,7 +398,10 @@ function createTaskError(
   return createExitError({ code, why: found }, reason, `task ${task.pid.toString()}`, timeoutMs);
 }
 
-/** Until all have come or the time is up. In the order in which they come: else each would be searched among all. */
+/**
+ * Collects outcomes in arrival order until all have arrived or the timeout expires. Searching the mailbox for each task
+ * separately would take quadratic time.
+ */
 async function receiveEach<Result>(
   self: Self,
   tasks: readonly TaskHandle[],
@@ -388,7 +430,7 @@ async function receiveEach<Result>(
   return outcomes;
 }
 
-/** Takes nothing: the other results can still be awaited. */
+/** Throws if a result was already consumed. It removes no message, so the other results can still be awaited. */
 function assertNoneTaken(self: Self, tasks: readonly TaskHandle[]): void {
   const missing = new Set(tasks.filter(({ ref }) => !isOpen(self, ref)).map(({ ref }) => ref.key));
   const passOver = (message: unknown): message is never => (missing.delete(refOfResult(message)?.key ?? ''), false);
@@ -396,14 +438,14 @@ function assertNoneTaken(self: Self, tasks: readonly TaskHandle[]): void {
   if (missing.size > 0) throw createTakenError();
 }
 
-/** Those that have come, and those that are to come. */
+/** Drops the results that have arrived and those that are still outstanding. */
 function dropResults(self: Self, tasks: readonly TaskHandle[]): void {
   const refs = new Set<string | undefined>(tasks.map(({ ref }) => ref.key));
   for (const { ref, pid } of tasks) abandon(self, ref, pid);
   innerOf(self).takeAll((message): message is unknown => refs.has(refOfResult(message)?.key), markOfAll(self, tasks));
 }
 
-/** Sends it `signal`, and kills it after so long. Resolves to how it ended, when it is gone. */
+/** Sends the exit signal, kills the task after `timeoutMs`, and resolves to its outcome when it has exited. */
 async function endTask<Result>(
   self: Self,
   task: TaskHandle,
