@@ -180,8 +180,8 @@ export class SupervisorError extends QuorateError {
 const DUPLICATE_CHILD = nameAtom('duplicate_child_name');
 const UNKNOWN_FIELD = nameAtom('unknown_field');
 const NEXT =
-  'what Next makes for it (init: ok, ignore, fail; the others: noreply, stop; handleCall also reply, stopReply), ' +
-  'with nothing after the state but { timeoutMs }, { continue } or { hibernate: true }';
+  'a result of Next (init: ok, ignore, fail; other callbacks: noreply, stop; handleCall also: reply, stopReply), ' +
+  'whose optional last argument is { timeoutMs }, { continue } or { hibernate: true }';
 /** Recognizes the exit reason `[Class, Callback, Message]` of a callback that a class does not implement. */
 const CALLBACK = /^handle[A-Z]\w+$/;
 /** Limits how many elements of a reason are shown, because the reason may come from another node. */
@@ -190,12 +190,12 @@ const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('g
 
 /** The valid values of each flag. OTP's reasons contain only the invalid value. */
 const RIGHT_FLAGS: ReadonlyMap<string, string> = new Map([
-  ['invalid_strategy', "it is 'oneForOne'; or, unless it is dynamic, 'oneForAll', 'restForOne' or 'simpleOneForOne'"],
-  ['invalid_intensity', 'it is a whole number from 0'],
-  ['invalid_period', 'periodMs is a number of milliseconds above 0'],
-  ['invalid_auto_shutdown', "it is 'never', 'anySignificant' or 'allSignificant'"],
-  ['invalid_max_children', 'it is a whole number from 0, or Infinity'],
-  ['invalid_extra_arguments', 'they are a list, and not from another node'],
+  ['invalid_strategy', "use 'oneForOne'; a Supervisor also accepts 'oneForAll', 'restForOne' and 'simpleOneForOne'"],
+  ['invalid_intensity', 'intensity must be an integer >= 0'],
+  ['invalid_period', 'periodMs must be a number of milliseconds > 0'],
+  ['invalid_auto_shutdown', "autoShutdown must be 'never', 'anySignificant' or 'allSignificant'"],
+  ['invalid_max_children', 'maxChildren must be an integer >= 0, or Infinity'],
+  ['invalid_extra_arguments', 'extraArguments must be an array'],
 ]);
 
 const about = (what: string, why: Explained): Explained => ({ ...why, text: `${what}: ${why.text}` });
@@ -205,15 +205,15 @@ const about = (what: string, why: Explained): Explained => ({ ...why, text: `${w
  * {failed_to_start_child, Id, Why}}` down to the original cause.
  */
 const explainBehaviour: Explanation = (reason, explain) => {
-  if (reason === TOO_MANY_RESTARTS) return 'its children had to be restarted more often than intensity allows';
+  if (reason === TOO_MANY_RESTARTS) return 'its children were restarted more often than its intensity allows';
   if (Array.isArray(reason) && reason.length === 3 && CALLBACK.test(textOf(reason[1])))
-    return `${nameOf(reason[0])} has no ${textOf(reason[1])}, and got ${describeValue(reason[2])}`;
+    return `${nameOf(reason[0])} has no ${textOf(reason[1])}, but received ${describeValue(reason[2])}`;
   if (isTagged(reason, FAILED_TO_START_CHILD, 3))
     return about(`child ${nameOf(reason[1])} did not start`, explain(reason[2]));
   if (!isTuple(reason) || reason.length !== 2) return undefined;
   const [first, second] = reason;
   if (first === BAD_RETURN_VALUE)
-    return `a callback returned or threw ${describeValue(second)}; it has to return ${NEXT}, or throw an Error${describeCopies()}`;
+    return `a callback returned or threw ${describeValue(second)}; it must return ${NEXT}, or throw an Error${describeCopies()}`;
   if (first === Exit.shutdown && second instanceof Error) return explain(second);
   const refused = explainRefusedInit(first, second);
   if (refused !== undefined || !isTuple(second)) return refused;
@@ -228,20 +228,20 @@ addExplanation(explainBehaviour);
 
 /** Explains why a supervisor rejected the return value of its `init`. */
 function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
-  if (tag === BAD_START_SPEC) return "a 'simpleOneForOne' supervisor has exactly one child spec, its template";
+  if (tag === BAD_START_SPEC)
+    return "a 'simpleOneForOne' supervisor must have exactly one child spec, which is its template";
   if (tag === BAD_RETURN && isTuple(why) && why.length === 3)
-    return `a supervisor is given, or its init returns, { children: [...] }, not ${describeValue(why[2])}`;
+    return `a supervisor's argument, or the result of its init, must be { children: [...] }, not ${describeValue(why[2])}`;
   if (tag !== START_SPEC && tag !== SUPERVISOR_DATA) return undefined;
   if (isTagged(why, DUPLICATE_CHILD, 2)) return `there are two children with the id ${nameOf(why[1])}`;
-  const what = tag === START_SPEC ? 'a child spec is wrong' : 'its flags are wrong';
+  const what = tag === START_SPEC ? 'a child spec is invalid' : 'its flags are invalid';
   if (isTagged(why, UNKNOWN_FIELD, 2)) return `${what}: ${nameOf(why[1])}`;
   const [word, ...found] = isTuple(why) ? why.slice(0, PARTS_MAX) : [why];
   const text = [
     nameOf(word).slice(0, ATOM_CHARACTERS_MAX).replaceAll('_', ' '),
     ...found.map((part) => describeValue(part)),
   ].join(' ');
-  if (tag === START_SPEC)
-    return `${what}: ${text}; Supervisor.checkChildSpecs(children) says which, and what would be right`;
+  if (tag === START_SPEC) return `${what}: ${text}; call Supervisor.checkChildSpecs(children) for details`;
   const right = RIGHT_FLAGS.get(nameOf(word));
   return `${what}: ${text}${right === undefined ? '' : `; ${right}`}`;
 }

@@ -259,7 +259,10 @@ export class Application {
   #holdErrors(): void {
     this.#uncaught = new Promise((_, reject) => {
       const endsProgram = (): boolean => this.#cause?.cause !== 'stop' || this.#signalled;
-      this.#releaseErrors = holdErrors({ endsProgram, onHeld: () => reject(new Error('an error was not caught')) });
+      this.#releaseErrors = holdErrors({
+        endsProgram,
+        onHeld: () => reject(new Error('An uncaught error interrupted afterStop.')),
+      });
     });
     this.#uncaught.catch(() => undefined);
   }
@@ -269,7 +272,10 @@ export class Application {
       onAbort(self.signal, () =>
         resolve({
           killed: [],
-          failures: this.#cause === null ? [] : ['the node was stopped before the trees: do that in afterStop'],
+          failures:
+            this.#cause === null
+              ? []
+              : ['The node was stopped before the supervision trees. Stop the node in afterStop.'],
         }),
       ),
     );

@@ -179,7 +179,7 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
   const start = readStart(fields['start']);
   if (start === undefined) {
     const right =
-      'a function that is no class, { module, exported, args } or { server, args } with a class that extends GenServer';
+      'a function (not a class), { module, exported, args }, or { server, args } with a class that extends GenServer';
     throw specError('start', fields['start'], right, tagged('invalid_mfa', fields['start']), id);
   }
   const restart = readWord(RESTARTS, 'restart', fields, 'permanent', 'invalid_restart_type', id);
@@ -213,7 +213,7 @@ export function explainUnknown(fields: object, names: OptionNames): Unknown | nu
   const name = Object.keys(fields).find((one) => names[one] !== true);
   if (name === undefined) return null;
   const known = Object.keys(names);
-  const text = `there is no field ${name}; there are ${known.join(', ')}`;
+  const text = `there is no field ${name}; the fields are ${known.join(', ')}`;
   return { name, known, reason: tagged('unknown_field', text) };
 }
 
@@ -322,10 +322,10 @@ function readSignificant(value: unknown, restart: Restart, autoShutdown: AutoShu
     return specError('significant', true, right, tuple2(nameAtom('bad_combination'), pair), id);
   };
   if (autoShutdown === 'never') {
-    throw clash('auto_shutdown', AUTO_SHUTDOWNS.term(autoShutdown), "false under autoShutdown 'never'");
+    throw clash('auto_shutdown', AUTO_SHUTDOWNS.term(autoShutdown), "false when autoShutdown is 'never'");
   }
   if (restart === 'permanent') {
-    throw clash('restart', RESTARTS.term(restart), 'false for a permanent child: it never ends for good');
+    throw clash('restart', RESTARTS.term(restart), 'false for a permanent child, because it is always restarted');
   }
   return true;
 }
@@ -357,7 +357,7 @@ function readModules(value: unknown, id: unknown): unknown {
   }
   for (const module of value as unknown[]) {
     if (nameOf(module) !== undefined) continue;
-    throw specError('modules', module, 'a list of names only', tagged('invalid_module', module), id);
+    throw specError('modules', module, 'a list of strings or atoms', tagged('invalid_module', module), id);
   }
   return value;
 }

@@ -223,12 +223,16 @@ const makeBoundedKeeper: KeeperMaker = ({ flags: given }, createContext) => {
     } = given as DynamicSupervisorInit;
     const flags = checkFlags({ intensity, periodMs, ...rest }, { maxChildren: true, extraArguments: true });
     if (flags.strategy !== 'oneForOne') {
-      throw fieldError('strategy', flags.strategy, "'oneForOne', the only one of a dynamic supervisor");
+      throw fieldError('strategy', flags.strategy, "'oneForOne' for a dynamic supervisor");
     }
     if (flags.autoShutdown !== 'never')
-      throw fieldError('autoShutdown', flags.autoShutdown, "'never': a Supervisor with simpleOneForOne has the others");
+      throw fieldError(
+        'autoShutdown',
+        flags.autoShutdown,
+        "'never' (for other values, use a simpleOneForOne Supervisor)",
+      );
     if (maxChildren !== Infinity && !(Number.isInteger(maxChildren) && maxChildren >= 0)) {
-      throw fieldError('maxChildren', maxChildren, 'a whole number >= 0, or Infinity');
+      throw fieldError('maxChildren', maxChildren, 'an integer >= 0, or Infinity');
     }
     if (!Array.isArray(extraArguments)) throw fieldError('extraArguments', extraArguments, 'a list');
     return { keeper: new BoundedChildren(createContext(flags), maxChildren, extraArguments) };

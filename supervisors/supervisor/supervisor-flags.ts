@@ -77,7 +77,7 @@ export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags
     throw flagsError('strategy', strategy, STRATEGIES.describe(), reason('invalid_strategy', strategy));
   }
   if (!Number.isInteger(intensity) || (intensity as number) < 0) {
-    throw flagsError('intensity', intensity, 'a whole number >= 0', reason('invalid_intensity', intensity));
+    throw flagsError('intensity', intensity, 'an integer >= 0', reason('invalid_intensity', intensity));
   }
   if (typeof periodMs !== 'number' || !(periodMs > 0) || periodMs === Infinity) {
     const seconds = typeof periodMs === 'number' ? periodMs / 1000 : periodMs;

@@ -117,7 +117,7 @@ export class SupervisorProcess implements ServerCallbacks {
   }
 
   get #children(): ChildKeeper {
-    if (this.#keeper === null) throw new TypeError('a supervisor has children from the end of its init on');
+    if (this.#keeper === null) throw new TypeError('The supervisor has not finished its init.');
     return this.#keeper;
   }
 

@@ -121,5 +121,5 @@ test('the error for a callback result that is not understood mentions the other 
     await quorate.node.run(() => Odd.start()).catch(say);
     await quorate.stop();`;
   const [program] = run(t, body);
-  await program.printed(/it has to return .*It may be of another copy/);
+  await program.printed(/it must return .*It may be of another copy/);
 });

@@ -127,13 +127,16 @@ test('a crash is logged once, however many supervisors are above it, also when i
 test('a supervisor that is given something wrong says so in words', async () => {
   const child = Agent.childSpec(() => 0);
   const cases: readonly (readonly [given: unknown, words: RegExp])[] = [
-    [{ children: [{ ...child, restart: 'always' }] }, /a child spec is wrong: invalid restart type "always"; .*check/],
-    [{ children: [{ id: 'a' }] }, /a child spec is wrong: missing start/],
-    [{ children: [Failing] }, /a child spec is wrong: invalid child spec .*Failing/],
-    [{ children: [], strategy: 'one' }, /its flags are wrong: invalid strategy "one"; it is 'oneForOne'/],
-    [{ children: [], maxRestarts: 3 }, /its flags are wrong: there is no field maxRestarts/],
-    [{ children: [], strategy: 'simpleOneForOne' }, /has exactly one child spec/],
-    [[child], /is given, or its init returns, \{ children: \[...\] \}, not \[/],
+    [
+      { children: [{ ...child, restart: 'always' }] },
+      /a child spec is invalid: invalid restart type "always"; .*check/,
+    ],
+    [{ children: [{ id: 'a' }] }, /a child spec is invalid: missing start/],
+    [{ children: [Failing] }, /a child spec is invalid: invalid child spec .*Failing/],
+    [{ children: [], strategy: 'one' }, /its flags are invalid: invalid strategy "one"; use 'oneForOne'/],
+    [{ children: [], maxRestarts: 3 }, /its flags are invalid: there is no field maxRestarts/],
+    [{ children: [], strategy: 'simpleOneForOne' }, /must have exactly one child spec/],
+    [[child], /result of its init, must be \{ children: \[...\] \}, not \[/],
   ];
   for (const [given, words] of cases) await assert.rejects(Supervisor.startLink(given as never), words);
 });
@@ -148,7 +151,7 @@ test('a failed start keeps its cause and its words beside what cannot be sent', 
 
 test('what is wrong after the state in Next is shown as it was given', async () => {
   for (const [after, words] of [
-    [500, /500\).*nothing after the state but/],
+    [500, /500\).*optional last argument is/],
     [{ timeout: 5 }, /timeout: 5/],
   ] as const) {
     class Hasty extends GenServer {

@@ -66,9 +66,12 @@ test('flags of supervisors and fields of child specs that there are not fail the
   node.run(async (self) => {
     self.trapExit(true);
     const flags = { intensty: 5, children: [] };
-    await assert.rejects(Supervisor.startLink(flags), /no field intensty; there are strategy, intensity, /);
+    await assert.rejects(Supervisor.startLink(flags), /no field intensty; the fields are strategy, intensity, /);
     const children = [{ id, start, shutdownMs: 5 }];
-    await assert.rejects(Supervisor.startLink({ children }), /no field shutdownMs; there are id, start, restart, shut/);
+    await assert.rejects(
+      Supervisor.startLink({ children }),
+      /no field shutdownMs; the fields are id, start, restart, shut/,
+    );
     const dynamic = loose({ maxChilds: 5 });
     await assert.rejects(DynamicSupervisor.startLink(dynamic), /no field maxChilds; .*maxChildren/);
     const supervisor = await DynamicSupervisor.startLink();

@@ -214,7 +214,7 @@ test('a callback that returns nonsense ends the server with bad_return_value', (
     const counter = await Counter.start({});
     const error = await callErrorOf(GenServer.call(counter, 'badReturn'));
     assert.deepEqual(error.why, tuple(atom('bad_return_value'), 'nonsense'));
-    assert.match(error.message, /init: ok, .* handleCall also reply/);
+    assert.match(error.message, /init: ok, .* handleCall also: reply/);
   }));
 
 test('a reply that cannot be sent ends the server with not_sendable instead of leaving the caller to wait', () =>
