@@ -1,19 +1,22 @@
 /**
- * What has to be proved under which name. It is plain data: the thread that started the node keeps a copy, with which
- * a new system thread begins before it listens or dials.
+ * The authentication requirements for each node name. They are plain data, so the thread that started the node can keep
+ * a copy and give it to a restarted system thread before that thread listens or dials.
  *
- * Only nodes of our kind may use the names that the store above declares as its cluster's, and, for dialling, those of
- * nodes that were connected before. A name that is dialled while nobody holds it is open to whoever registers it first,
- * and an Erlang node's proof, given to the wrong one, opens other nodes (dist/handshake.ts).
+ * Some names are reserved for quorate nodes: the names that the store declares as cluster members and, when this node
+ * dials, the names of quorate nodes that were connected before. Any application can register an unused name. If this
+ * node answered that application with Erlang's cookie digest, the application could replay the digest to other nodes
+ * (see dist/handshake.ts).
  */
 
-/** Of nodes that were connected; the oldest is forgotten for one more. */
+/** The limit of `Admission.seen`. The oldest name is evicted first. */
 const REMEMBERED_MAX = 10_000;
 
 export interface Admission {
-  /** Of nodes that have one of their own. */
+  /** Cookies by node name, for nodes that do not use the default cookie. */
   readonly cookies: Map<string, string>;
+  /** The names that the store has reserved for cluster members. */
   declared: ReadonlySet<string>;
+  /** The names of quorate nodes that have authenticated, oldest first. */
   readonly seen: Set<string>;
 }
 
@@ -21,13 +24,13 @@ export function createAdmission(): Admission {
   return { cookies: new Map(), declared: new Set(), seen: new Set() };
 }
 
-/** Null: that of the node. */
+/** Sets the cookie for one node name. Null restores the default cookie. */
 export function noteCookie({ cookies }: Admission, name: string, cookie: string | null): void {
   if (cookie === null) cookies.delete(name);
   else cookies.set(name, cookie);
 }
 
-/** An Erlang node may come under a name that a node of ours had, and is dialled from then on. */
+/** Records a successful handshake. If an Erlang node has taken over a quorate node's name, it may be dialed again. */
 export function noteProved({ seen }: Admission, name: string, isOurKind: boolean): void {
   seen.delete(name);
   if (isOurKind) seen.add(name);

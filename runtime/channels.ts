@@ -1,15 +1,9 @@
 /**
- * Diagnostics: named channels of `node:diagnostics_channel`, free while nobody listens. A log is a subscriber. What is
- * published on a worker thread of a node is published on the thread that started the node as well, there with terms
- * that came over as copies, and with descriptions of those that have more than a million parts.
+ * The runtime's `node:diagnostics_channel` channels. They cost nothing without subscribers, and the log is an ordinary
+ * subscriber.
  *
- * | channel | published when | message |
- * | --- | --- | --- |
- * | `quorate:long-schedule` | a thread did not get to its event loop for long, and when it does again | `LongScheduleReport` |
- * | `quorate:crash` | a process ended by an error that nobody caught, or a server with a reason that was not meant | `CrashReport` |
- * | `quorate:supervisor` | a supervisor lost a child, could not start one, or gave up | `SupervisorReport` |
- * | `quorate:trace` | a server that is traced (`trace`) took or sent a message | `TraceReport` |
- * | `quorate:dist` | a connection was refused or closed for a reason of its own, or a thread was lost or does not end | `DistReport` |
+ * A report from a worker thread is published again on the thread that started the node. There its terms are copies, and
+ * a term with more than a million elements is replaced by a description.
  */
 import { channel, type Channel } from 'node:diagnostics_channel';
 import { stackOf, stringOf } from './errors.ts';
@@ -21,8 +15,8 @@ import type { Pid } from './term/pid.ts';
 import type { TupleOf } from './term/tuple.ts';
 
 /**
- * One for each crash. Ends that were meant (`normal`, `shutdown`, `{shutdown, _}`), `exit` from a process that is no
- * server, and ends that came over a link are none.
+ * The message of `crashChannel`. There is no report for a clean exit (`normal`, `shutdown` or `{shutdown, _}`), for a
+ * call to `exit` in a process that is not a server, or for an exit that was propagated over a link.
  */
 export interface CrashReport {
   readonly pid: Pid;
@@ -30,53 +24,64 @@ export interface CrashReport {
   readonly registeredName: Atom | undefined;
   readonly initialCall: string;
   readonly reason: unknown;
-  /** What was thrown, when the process is of this thread; else its description. */
+  /** The thrown value, or its description if the process ran on another thread. */
   readonly error: unknown;
-  /** Where, innermost first; empty when nothing was thrown. */
+  /** The stack frames, innermost first. Empty if nothing was thrown. */
   readonly stack: readonly string[];
-  /** What had not been received, at most 10. */
+  /** Up to 10 messages that were still in the mailbox. */
   readonly messages: readonly unknown[];
   readonly messageQueueLen: number;
   readonly links: readonly Pid[];
-  /** What it monitored: pids and names. */
+  /** The pids and registered names that the process monitored. */
   readonly monitors: readonly (Pid | TupleOf<readonly [name: Atom, node: Atom]>)[];
   readonly monitoredBy: readonly Pid[];
   readonly trapExit: boolean;
-  /** Of a server only: a plain process has no state but its own variables, and takes its messages where it likes. */
+  /** Undefined unless the process was a server, such as a `GenServer`. */
   readonly server: ServerDetails | undefined;
 }
 
+/** What a server was doing when it crashed. */
 export interface ServerDetails {
-  /** What it handled, as it arrived, and of a state machine the event; undefined in `init`. */
+  /** The message or state machine event that was being handled. Undefined if `init` failed. */
   readonly lastMessage: unknown;
   /** The state before the callback that failed. */
   readonly state: unknown;
 }
 
+/** The message of `supervisorChannel`. It corresponds to OTP's supervisor report. */
 export interface SupervisorReport {
   readonly supervisor: Pid;
   readonly registeredName: Atom | undefined;
-  /** OTP's words. `shutdown`: too many restarts. `shutdown_error`: a child that was told to end ended otherwise. */
+  /**
+   * What happened, in OTP's terms:
+   *
+   * - `child_terminated`: a child exited.
+   * - `start_error`: a child failed to start.
+   * - `shutdown`: the supervisor reached its restart limit.
+   * - `shutdown_error`: a child that was asked to stop exited with an unexpected reason.
+   */
   readonly context: 'child_terminated' | 'start_error' | 'shutdown' | 'shutdown_error';
   readonly reason: unknown;
   readonly child: { readonly id: unknown; readonly pid: Pid | undefined };
 }
 
+/** The message of `traceChannel`. */
 export interface TraceReport {
   readonly pid: Pid;
   readonly registeredName: Atom | undefined;
   readonly event: 'in' | 'out' | 'noreply';
-  /** What came in or went out. */
+  /** The message that was received or sent. */
   readonly message: unknown;
-  /** To whom, for `out`. */
+  /** The recipient. Only set for `out`. */
   readonly to: Pid | undefined;
-  /** The state after the callback; undefined for `in`. */
+  /** The state after the callback. Undefined for `in`. */
   readonly state: unknown;
 }
 
+/** The message of `distChannel`. */
 export interface DistReport {
   readonly node: string;
-  /** The name that the other side gave, or else its address. In a report about the node itself, it equals `node`. */
+  /** The name that the peer sent, or else its address. In a report about the node itself, it equals `node`. */
   readonly peer: string;
   /** Such as `bad_cookie`. docs/reference/log-codes.md lists the codes and their further fields. */
   readonly code: string;
@@ -84,22 +89,23 @@ export interface DistReport {
   readonly [field: string]: unknown;
 }
 
+/** The message of `longScheduleChannel`. */
 export interface LongScheduleReport {
   readonly node: string;
   readonly thread: number;
   readonly durationMs: number;
-  /** False while it goes on, true when it is over. */
+  /** False while the event loop is still blocked, and true once it has resumed. */
   readonly ended: boolean;
   /**
-   * Who holds it up, if that can be told: its only process, or one whose first instructions run. Known only while it
-   * goes on.
+   * The process that blocks the event loop, if it is known: the thread's only process, or a process that is just
+   * starting. Undefined once the event loop has resumed.
    */
   readonly pid: Pid | undefined;
 }
 
 /** A line that a layer above the runtime logs, on any thread of a node. */
 export interface LogReport {
-  /** Tells the node from other nodes of the same name. The name is in the fields of the line. */
+  /** Distinguishes nodes that have the same name. The name is in the fields of the line. */
   readonly creation: number;
   readonly line: LogLine;
 }
@@ -108,15 +114,26 @@ function createChannel<T>(name: string): Channel<unknown, T> {
   return channel(`quorate:${name}`) as Channel<unknown, T>;
 }
 
+/** `quorate:crash`: a process exited because of an uncaught error, or a server exited with an abnormal reason. */
 export const crashChannel: Channel<unknown, CrashReport> = createChannel('crash');
+/** `quorate:supervisor`: a child exited or failed to start, or a supervisor reached its restart limit. */
 export const supervisorChannel: Channel<unknown, SupervisorReport> = createChannel('supervisor');
+/** `quorate:trace`: a server with tracing enabled received or sent a message. */
 export const traceChannel: Channel<unknown, TraceReport> = createChannel('trace');
+/**
+ * `quorate:dist`: a connection was refused or closed because of an error, or the node has a problem, such as a lost
+ * thread.
+ */
 export const distChannel: Channel<unknown, DistReport> = createChannel('dist');
+/** `quorate:long-schedule`: a thread's event loop has been blocked for a long time, or has resumed. */
 export const longScheduleChannel: Channel<unknown, LongScheduleReport> = createChannel('long-schedule');
 /** Not public: applications get these lines through the `logger` option. */
 export const logChannel: Channel<unknown, LogReport> = createChannel('log');
 
-/** Until the returned function is called. Node would end the thread by what `onReport` throws, as at a peer's term. */
+/**
+ * Subscribes until the returned function is called. Errors thrown by `onReport`, for example on an unexpected term from
+ * a peer, become warnings. Node.js would otherwise treat them as uncaught and end the thread.
+ */
 export function subscribe<T>(to: Channel<unknown, T>, onReport: (report: T) => void): () => void {
   const guarded = (report: unknown): void => {
     try {
@@ -141,7 +158,7 @@ export function reportOnNode(node: string, event: EventOf<NodeReportFields>): vo
   distChannel.publish({ ...event, node, peer: node, message: logTextOf(RUNTIME_LOG, event) });
 }
 
-/** Of what went wrong with something that another node sent, although it was well formed. */
+/** Reports an unexpected error in the handling of a well-formed signal from another node. */
 export function reportFault(node: string, error: unknown): void {
   reportOnNode(node, { code: 'signal_failed', stack: stackOf(error) });
 }

@@ -1,11 +1,10 @@
 /**
- * How often this library is loaded here. Two copies break without a sound: each has classes and a default node of its
- * own, so that `self()` of one finds no process of the other, its guards match nothing, and its tuples arrive as lists.
- * Whoever loads a second one from another place is warned, once; what fails later says so too.
+ * Detects that the library is loaded more than once. Each copy has its own classes and default node, so mixing copies
+ * fails silently: `self()` finds no process, type guards match nothing, and tuples arrive as lists. Loading a copy from
+ * a new location emits a warning, and related errors mention the copies.
  *
- * Side by side, each with nodes of its own, they work: then the warning can be switched off by its code. One file that
- * is evaluated again (by a bundler in development, by a test runner that resets modules) is no second installation, and
- * only what fails speaks of it.
+ * Copies that each run their own nodes work correctly, and the warning can be disabled by its code. There is no warning
+ * when the same file is evaluated again, for example by a test runner that resets modules.
  */
 import { fileURLToPath } from 'node:url';
 import { warnOrLose } from './log.ts';
@@ -14,22 +13,22 @@ import { isRequired } from './required.ts';
 const COPIES: unique symbol = Symbol.for('quorate.copies');
 const SITES: unique symbol = Symbol.for('quorate.copies.sites');
 const INSTALLED_IN = /[\\/]dist[\\/](?:package[\\/])?runtime[\\/]copies\.js$/;
-/** What `require` gets where it cannot load a module. */
+/** The CommonJS build, which `require` loads on Node.js versions that cannot require an ES module. */
 const REQUIRED = /[\\/]dist[\\/]package[\\/]required\.cjs$/;
-/** Behind the folder of a copy that a loader has compiled for `require`. */
+/** The suffix for the location of a copy that a loader has compiled to CommonJS. */
 const COMPILED = ' as CommonJS';
-/** What the threads of a bundled program run (node/bundled.ts). */
+/** The location of the copy that runs on the worker threads of a bundled application (node/bundled.ts). */
 const THREADS = 'quorate:threads';
 
-/** Where each was loaded from, in that order; common to all of them. */
+/** The location of each copy, in load order. All copies share this array. */
 const places = ((globalThis as { [COPIES]?: string[] })[COPIES] ??= []);
-/** By the URL of each bundle that has a copy: where in it the first one came here. */
+/** For each bundle URL, the stack trace of the first copy that registered from that bundle. */
 const sites = ((globalThis as { [SITES]?: Record<string, Error> })[SITES] ??= {});
 
 register(import.meta.url.startsWith('file:') ? fileURLToPath(import.meta.url) : import.meta.url);
 
 function register(path: string): void {
-  // the folder of the installation, or the file that a bundler made of it, whatever that is called
+  // The location is the installation directory, or the path of the bundle.
   const place = path.replace(INSTALLED_IN, isRequired ? COMPILED : '');
   const isTwice = !INSTALLED_IN.test(path) && !REQUIRED.test(path) && isTwiceInBundle();
   const isNew = isTwice || (places.length > 0 && !places.includes(place));
@@ -37,7 +36,10 @@ function register(path: string): void {
   if (isNew) warnOrLose({ code: 'copies', places: distinctPlaces(), remedy: remedy() });
 }
 
-/** Two copies in one file come here on different lines of it; one evaluated again on the same, or by a new URL. */
+/**
+ * Two copies in one bundle register from different lines. A bundle that is evaluated again registers from the same line
+ * or under a new URL.
+ */
 function isTwiceInBundle(): boolean {
   const here = new Error();
   const first = (sites[import.meta.url] ??= here);
@@ -45,7 +47,7 @@ function isTwiceInBundle(): boolean {
   return first !== here && siteOf(first) !== siteOf(here);
 }
 
-/** What helps, by where the copies are from. */
+/** Chooses the advice that fits the locations of the copies. */
 function remedy(): string {
   if (places.includes(THREADS))
     return (
@@ -65,13 +67,13 @@ function remedy(): string {
   return 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies';
 }
 
-/** For the end of a message about something that another copy may have made; empty when there is none. */
+/** Returns a hint to append to an error that another copy may have caused. It is empty if there is only one copy. */
 export function describeCopies(): string {
   if (places.length < 2) return '';
   return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${distinctPlaces().join(' and from ')}. ${remedy()}`;
 }
 
-/** A bundle of CommonJS has no `import.meta`, and so no more than a scheme for a place. */
+/** A CommonJS bundle has no `import.meta`, so its location is only a URL scheme. */
 function distinctPlaces(): string[] {
   return [...new Set(places)].map((place) => (place === 'quorate:' ? 'this bundle' : place));
 }

@@ -1,48 +1,49 @@
 /**
- * Where time, randomness and the event loop enter. Everything above takes an `Env`, so that a whole cluster can run in
- * one thread under a seeded scheduler with virtual time. This file is the only one in the runtime that touches the
- * clock, timers or a random source (lint forbids them elsewhere).
+ * The runtime's access to time, randomness and the event loop. All other code takes an `Env`, so that a whole cluster
+ * can run in one thread with a seeded scheduler and virtual time. Lint rules forbid direct use of clocks, timers and
+ * random sources elsewhere in the runtime.
  */
 import { randomFillSync, randomInt } from 'node:crypto';
 import { monitorEventLoopDelay, performance, type IntervalHistogram } from 'node:perf_hooks';
 import type { Folder } from './files.ts';
 
+/** A timer that was started with `Env.setTimer`. */
 export interface TimerHandle {
-  /** Ends the timer if it has not run. Calling it again does nothing. */
+  /** Cancels the timer if it has not fired. Calling it again has no effect. */
   cancel(): void;
 }
 
+/** The clocks, timers, randomness and storage that a node uses. Simulations replace it; applications rarely need to. */
 export interface Env {
-  /** Milliseconds on a clock that never goes back; its zero has no meaning. */
+  /** Returns milliseconds on a monotonic clock with an arbitrary origin. */
   now(): number;
-  /** Milliseconds since 1970, as the system says. */
+  /** Returns the wall clock time in milliseconds since the Unix epoch. */
   systemTime(): number;
-  /** Of a simulated program, which can crash inside a real one: `fn` takes back what it has left there. @internal */
+  /** Simulations only: registers cleanup that runs when the simulated OS process crashes or exits. @internal */
   atEnd?(fn: () => void): void;
-  /** A uniform number in [0, 1). Not for secrets. */
+  /** Returns a uniformly distributed number in [0, 1). It must not be used for secrets. */
   random(): number;
-  /** Unpredictable bytes, for challenges and identities. */
+  /** Returns `size` unpredictable bytes, for challenges and ids. */
   randomBytes(size: number): Uint8Array;
-  /** Runs `fn` once after about that many milliseconds. Does not keep the program alive when `unref` is set. */
+  /**
+   * Calls `fn` once after about `delayMs` milliseconds. With `unref`, the timer does not keep the application alive.
+   */
   setTimer(delayMs: number, fn: () => void, unref?: boolean): TimerHandle;
-  /** Runs `fn` after pending I/O had a turn. */
+  /** Calls `fn` after pending I/O has been handled, like `setImmediate`. */
   yieldTurn(fn: () => void): void;
-  /** Runs `fn` when the code that runs now has finished, before any I/O. */
+  /** Calls `fn` after the current synchronous code and before any I/O, like `queueMicrotask`. */
   defer(fn: () => void): void;
   /**
-   * Runs `fn` when the present turn, with all that it defers, is over, and before the next I/O. For what is sent in one
-   * batch a turn.
+   * Calls `fn` after all microtasks of the current event loop turn and before the next I/O. It is used to batch writes.
    */
   endOfTurn(fn: () => void): void;
-  /** The folder of that path, for what must be there after a restart. Default: the real one. */
+  /** Opens the directory at `path` for durable storage. Default: the real file system. */
   readonly folder?: (path: string) => Folder;
-  /** Default: those of the machine. */
+  /** The number of CPU cores. Default: that of the machine. */
   readonly processors?: number;
 }
 
-/**
- * Measures how busy the calling thread's event loop is: each call gives its utilisation (0 to 1) since the one before.
- */
+/** Returns a function that reports this thread's event loop utilization (0 to 1) since its previous call. */
 export function measureUtilisation(): () => number {
   let before = performance.eventLoopUtilization();
   return () => {
@@ -53,7 +54,7 @@ export function measureUtilisation(): () => number {
   };
 }
 
-/** Longest delay that Node's timers take; longer ones are split by the timer queue. */
+/** The longest delay that Node.js timers support. The timer queue splits longer delays. */
 export const TIMER_DELAY_MAX_MS: number = 2 ** 31 - 1;
 
 const LONG_DELAY_MS = 100;
@@ -63,11 +64,11 @@ const atNextTick = (fn: () => void): void => process.nextTick(fn);
 export const realEnv: Env = {
   now: () => performance.now(),
   systemTime: () => Date.now(),
-  // not Math.random: where a program seeds or replaces that, the proposers of all nodes would have the same ballots
+  // Math.random is avoided because an application may seed or replace it, which would give all nodes the same ballots.
   random: () => (randomInt(2 ** 26) * 2 ** 27 + randomInt(2 ** 27)) / 2 ** 53,
   randomBytes: (size) => randomFillSync(new Uint8Array(size)),
   setTimer(delayMs, fn, unref = false) {
-    // Node may ring up to a millisecond early: whoever waits for a time of the clock would be woken twice.
+    // Node.js may fire a timer up to 1 ms early, and a caller that waits for a deadline would then need a second timer.
     const afterMs = delayMs < LONG_DELAY_MS ? delayMs : Math.ceil(delayMs) + 1;
     const timer = setTimeout(fn, Math.min(afterMs, TIMER_DELAY_MAX_MS));
     if (unref) timer.unref();
@@ -75,17 +76,16 @@ export const realEnv: Env = {
   },
   yieldTurn: (fn) => void setImmediate(fn),
   defer: (fn) => queueMicrotask(fn),
-  // A tick that is queued by a microtask runs when all microtasks are done; one queued outside of them would run
-  // before.
+  // A `nextTick` callback runs after all microtasks only if a microtask queued it. Otherwise it runs before them.
   endOfTurn: (fn) => void Promise.resolve(fn).then(atNextTick),
 };
 
-/** Resolves after about that many milliseconds; `unref` as for `setTimer`. */
+/** Resolves after about `delayMs` milliseconds. With `unref`, the timer does not keep the application alive. */
 export function sleep(env: Env, delayMs: number, unref?: boolean): Promise<void> {
   return new Promise((resolve) => env.setTimer(delayMs, resolve, unref));
 }
 
-/** Whether `work` was done within that time; it goes on in any case. The wait keeps no program alive. */
+/** Resolves to whether `work` finished within `limitMs`. It neither cancels `work` nor keeps the application alive. */
 export async function isDoneWithin(env: Env, work: Promise<unknown>, limitMs: number): Promise<boolean> {
   let timer: TimerHandle | undefined;
   const late = new Promise<boolean>((resolve) => (timer = env.setTimer(limitMs, () => resolve(false), true)));
@@ -96,48 +96,53 @@ export async function isDoneWithin(env: Env, work: Promise<unknown>, limitMs: nu
   }
 }
 
-/** Resolves when I/O and timers have had their turn. */
+/** Resolves after the event loop has handled pending I/O. */
 export function afterTurn(env: Env): Promise<void> {
   return new Promise((resolve) => env.yieldTurn(resolve));
 }
 
-/** For a refusal that is known at once: who asks again and again must not keep the thread. */
+/** Rejects on the next event loop turn, so that a caller that retries in a loop cannot starve the event loop. */
 export function refuseNextTurn(env: Env, error: unknown): Promise<never> {
   return new Promise((_, reject) => env.yieldTurn(() => reject(error as Error)));
 }
 
-/** How long somebody else has to answer. In two halves: a standstill of this thread takes only one of them away. */
+/**
+ * Starts a timeout for a response from another party. It runs as two consecutive halves, so a pause of this thread uses
+ * up at most one half and the response still has time to be read.
+ */
 export function setPatience(env: Env, delayMs: number, fn: () => void): TimerHandle {
   let timer = env.setTimer(delayMs / 2, () => (timer = env.setTimer(delayMs / 2, fn)));
   return { cancel: () => timer.cancel() };
 }
 
-/** Runs `fn` again and again, which costs less than a new timer each time. Does not keep the program alive. */
+/** Calls `fn` at an interval, which is cheaper than a new timer each time. It does not keep the application alive. */
 export function repeat(everyMs: number, fn: () => void): TimerHandle {
   const timer = setInterval(fn, everyMs);
   timer.unref();
   return { cancel: () => clearInterval(timer) };
 }
 
-/** For how many milliseconds this thread has worked since it started, rather than waited. */
+/** Returns the milliseconds for which this thread's event loop has been active since it started. */
 export function busyMs(): number {
   return performance.eventLoopUtilization().active;
 }
 
-/** Each look wakes the thread, whether it has anything to do or not. */
+/** The sampling interval for event loop delay. Each sample wakes the thread, even if it is idle. */
 const LOOK_MS = 50;
 const NS_PER_MS = 1e6;
-/** Begun when somebody first asks, since it costs a timer. */
+/** Created on first use, because the histogram runs a timer. */
 let delays: IntervalHistogram | null = null;
 
-/** The longest time since the last call for which this thread's event loop was late; 0 at first. */
+/**
+ * Returns this thread's longest event loop delay since the previous call, in milliseconds. The first call returns 0.
+ */
 export function takeLoopDelay(): number {
   if (delays === null) {
     delays = monitorEventLoopDelay({ resolution: LOOK_MS });
     delays.enable();
     return 0;
   }
-  // what is measured is the time between two looks
+  // The histogram records the whole time between samples, so the interval must be subtracted.
   const longestMs = delays.count === 0 ? 0 : Math.max(0, delays.max / NS_PER_MS - LOOK_MS);
   delays.reset();
   return longestMs;

@@ -9,15 +9,22 @@ import { RUNTIME_ERRORS } from './error-messages.ts';
 /** Structured facts about an error. They are small, printable and sendable, and never contain a secret. */
 export type ErrorDetails = Readonly<Record<string, unknown>>;
 
+/** The options of the `QuorateError` constructor. */
 export interface QuorateErrorOptions {
+  /** The underlying error, as in `new Error(message, { cause })`. */
   readonly cause?: unknown;
+  /** Structured facts about the error. Default `{}`. */
   readonly details?: ErrorDetails;
 }
 
-/** Base of every error that quorate throws or rejects with on purpose. */
+/**
+ * The base class of all errors that quorate throws or rejects with deliberately. Match on `code`, for example with
+ * `hasCode`, because an error loses its class when it is sent to another thread or node.
+ */
 export class QuorateError extends Error {
-  /** Stable and lower-case, for example `badarg`, `noproc`, `timeout`. */
+  /** A stable, lowercase identifier, such as `badarg`, `noproc` or `timeout`. */
   readonly code: string;
+  /** Structured facts about the error, such as the name of an invalid argument. */
   readonly details: ErrorDetails;
 
   constructor(code: string, message: string, options: QuorateErrorOptions = {}) {
@@ -28,7 +35,7 @@ export class QuorateError extends Error {
   }
 }
 
-/** The caller passed something that the function cannot take. `code` is `badarg`. */
+/** The caller passed an invalid argument. `code` is `badarg`. */
 export class BadArgumentError extends QuorateError {
   constructor(message: string, options: QuorateErrorOptions = {}) {
     super('badarg', message, options);
@@ -37,8 +44,8 @@ export class BadArgumentError extends QuorateError {
 }
 
 /**
- * A value that cannot be sent (a function, a symbol, a cycle, an instance with private state ...).
- * `path` says where in the value it was found, as in `msg.users[3].socket`. `code` is `not_sendable`.
+ * A value cannot be sent, for example because it contains a function, a cycle or a class instance. `code` is
+ * `not_sendable`, and `path` locates the problem, as in `msg.users[3].socket`.
  */
 export class NotSendableError extends QuorateError {
   readonly path: string;
@@ -50,7 +57,7 @@ export class NotSendableError extends QuorateError {
   }
 }
 
-/** Bytes that are not what the wire format says. `code` is `bad_frame`; `offset` is where in the input. */
+/** The input violates the wire format. `code` is `bad_frame`, and `offset` is the position in the input. */
 export class WireError extends QuorateError {
   readonly offset: number;
   constructor(problem: string, offset: number, options: QuorateErrorOptions = {}) {
@@ -114,7 +121,8 @@ export function errorFactory<T extends ErrorTable>(table: T): ErrorFactory<T> {
 export const runtimeError: ErrorFactory<typeof RUNTIME_ERRORS> = errorFactory(RUNTIME_ERRORS);
 
 /**
- * True for an error of ours with that code, whichever copy of the library made it.
+ * Returns whether `error` is an object with the given `code`. Unlike `instanceof`, it also works for errors from
+ * another thread, another node or another copy of the library.
  *
  * ```ts
  * await offload(import.meta.url, 'render').catch((error) => {
@@ -126,7 +134,7 @@ export function hasCode(error: unknown, code: string): boolean {
   return typeof error === 'object' && error !== null && (error as { code?: unknown }).code === code;
 }
 
-/** An error of ours as plain data, since errors lose their code and fields between threads. */
+/** A `QuorateError` as plain data. Structured cloning between threads would drop its code and details. */
 export interface PlainError<Code extends string = string> {
   readonly code: Code;
   readonly message: string;
@@ -146,7 +154,7 @@ export function stackOf(thrown: unknown): string {
   return stringOf(thrown instanceof Error ? (thrown.stack ?? thrown) : thrown);
 }
 
-/** `String` for what a program has thrown, which may refuse to be a text: a failure has to be told all the same. */
+/** Like `String`, but never throws. Applications can throw values whose conversion to a string fails. */
 export function stringOf(thrown: unknown): string {
   try {
     return String(thrown);

@@ -1,4 +1,4 @@
-/** First in, first out, at the same cost however long it is: a long array is moved as a whole with each `shift`. */
+/** Queues with amortized constant-time operations. `Array.shift` takes linear time on a long array. */
 
 export class Fifo<T> {
   #items: (T | undefined)[] = [];
@@ -24,9 +24,15 @@ export class Fifo<T> {
   }
 }
 
-/** The same for items that may leave early. In a plain Set the way to the first leads over all that were deleted. */
+/**
+ * A queue whose items can also be deleted from the middle. Finding the first item of a plain Set is slow, because a new
+ * iterator has to skip all deleted entries.
+ */
 export class Line<T extends object> extends Set<T> {
-  /** Behind the first. It keeps what the Set was when it last moved, so it is given up with the last item. */
+  /**
+   * An iterator positioned after the first item. It retains the Set's old storage, so it is dropped when the Set
+   * empties.
+   */
   #rest: Iterator<T, undefined> | null = null;
   #first: T | undefined;
 

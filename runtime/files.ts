@@ -12,35 +12,49 @@ import { dirname, join } from 'node:path';
 import { hasCode } from './errors.ts';
 import { io, type IoFile } from './io/io.ts';
 
+/** A file that is open for appending. */
 export interface WritableFile {
   /** Appends the bytes. They survive a power loss only after `sync` has resolved. */
   write(bytes: Uint8Array): Promise<void>;
+  /** Makes all written bytes durable, like `fdatasync`. */
   sync(): Promise<void>;
   close(): Promise<void>;
 }
 
+/** A file that is open for reading. */
 export interface ReadableFile {
+  /** The size in bytes when the file was opened. */
   readonly size: number;
-  /** Returns fewer bytes if the file ends first. */
+  /** Reads `length` bytes at the offset `position`. Returns fewer bytes if the file ends first. */
   read(position: number, length: number): Promise<Uint8Array>;
   close(): Promise<void>;
 }
 
+/**
+ * A file system directory for durable data, as returned by `Env.directory`. The methods reject with the error codes of
+ * `node:fs`, such as `ENOENT` and `ENOSPC`.
+ */
 export interface Folder {
-  /** The path, for messages. */
+  /** The path of the directory, for use in messages. */
   readonly place: string;
-  /** Empty if the directory does not exist. */
+  /** Lists the file names. The list is empty if the directory does not exist. */
   list(): Promise<readonly string[]>;
-  /** Replaces any file of that name. The first call also creates the directory. A log may end in extra zeros. */
+  /**
+   * Creates or replaces a file. The first call also creates the directory. With `isLog`, each write is synced, and the
+   * file may be padded with zeros at its end.
+   */
   create(name: string, isLog?: boolean): Promise<WritableFile>;
+  /** Opens an existing file for reading. */
   open(name: string): Promise<ReadableFile>;
+  /** Renames a file, and replaces any file that has the new name. */
   rename(from: string, to: string): Promise<void>;
+  /** Deletes a file if it exists. */
   remove(name: string): Promise<void>;
-  /** Makes the file names durable. */
+  /** Makes the creation, renaming and removal of files durable. */
   sync(): Promise<void>;
 }
 
-/** `now` returns milliseconds. */
+/** Opens a directory of the real file system. `now` is a monotonic clock in milliseconds. */
 export function openFolder(place: string, now: () => number): Folder {
   // A directory that disappears later is not created again, because new files are useless without the old ones.
   let isMade = false;

@@ -1,6 +1,6 @@
 /**
- * What is loaded only when it is needed. In the package this is a small file of its own: tsx rewrites each file that
- * has a dynamic import in it, on every thread and at every start, which takes seconds for the whole library.
+ * All dynamic imports of the library. They stay in a separate small file in the package, because tsx rewrites every
+ * file that contains a dynamic import. For the whole library, that would take seconds on every thread at every start.
  */
 import type * as Http from 'node:http';
 import type * as Pool from 'piscina';

@@ -1,11 +1,21 @@
 /**
- * quorate's runtime: processes with the BEAM's signals, on threads, joined into nodes.
+ * The runtime: Erlang-style processes that run on threads and communicate across nodes. A process is a lightweight
+ * actor with a mailbox, not an OS process. A signal is a message or a notification about a link, monitor or exit.
  *
- * Guaranteed: signals between a pair of processes arrive in the order they were sent, whatever their kind; a message is
- * delivered at most once; every link and monitor fires exactly once, also when a thread dies (`killed`, or
- * `{thread_exit, Why}`) or a node is lost (`noconnection`); a receiver never sees a sender's later change to a message.
- * Not guaranteed: that a message arrives (monitor the receiver to know); order between different pairs; that the code
- * of a process stops the instant it is ended - JavaScript cannot be interrupted, its next use of `self` throws.
+ * The runtime guarantees:
+ *
+ * - Signals from one process to another arrive in the order in which they were sent.
+ * - A message is delivered at most once.
+ * - Every link and monitor fires exactly once, even if a thread dies (`killed` or `{thread_exit, Why}`) or a node is
+ *   lost (`noconnection`).
+ * - The receiver never sees changes that the sender makes to a message after sending it.
+ *
+ * It does not guarantee:
+ *
+ * - Delivery. Monitor the receiver to detect that a message may have been lost.
+ * - Any order between signals of different pairs of processes.
+ * - That the code of a process stops as soon as the process exits. JavaScript cannot be interrupted, so the next use of
+ *   `self` throws instead.
  */
 export { LocalNode } from './node/local-node.ts';
 export type { NodeEvents } from './node/local-node.ts';

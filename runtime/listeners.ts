@@ -1,10 +1,10 @@
-/** Telling those who listen to events of a node or a cluster. */
+/** Helpers for the event emitters of nodes and clusters. */
 import type { EventEmitter } from 'eventemitter3';
 import { invalidArgument } from './invalid-argument.ts';
 
 /**
- * Calls all listeners of an event. What one of them throws is left to its program, as a rejection that nobody handles:
- * the others hear of the event too, and nothing of ours ends with it.
+ * Calls all listeners of an event. An error thrown by a listener becomes an unhandled rejection, so it neither skips
+ * the other listeners nor interrupts the library code that emits the event.
  */
 export function tellListeners<E extends object, K extends EventEmitter.EventNames<E>>(
   events: EventEmitter<E>,
@@ -20,7 +20,7 @@ export function tellListeners<E extends object, K extends EventEmitter.EventName
   }
 }
 
-/** @throws `badarg` for an event that is not among `known`: its listener would never be called */
+/** @throws `badarg` if the event is not in `known`, because its listener would never be called. */
 export function knownEvent<E extends string>(event: E, known: Readonly<Record<E, true>>): E {
   if (Object.hasOwn(known, event)) return event;
   throw invalidArgument('on', 'event', `one of ${Object.keys(known).join(', ')}`, event);

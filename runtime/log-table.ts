@@ -3,6 +3,7 @@
  * a call site passes only `{ code, ...fields }` and the compiler checks the fields.
  */
 
+/** The severity of a log line. */
 export type LogLevel = 'info' | 'warn' | 'error';
 
 interface Entry<Fields> {

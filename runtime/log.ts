@@ -12,15 +12,16 @@ const LINE_CHARACTERS_MAX = 20_000;
 
 /** The structured part of a log line. docs/reference/log-codes.md lists the codes and their fields. */
 export interface LogFields {
+  /** A stable identifier of the condition, such as `bad_cookie`. */
   readonly code: string;
-  /** The node that logs the line. */
+  /** The name of the node that logs the line. */
   readonly node: string;
   readonly [field: string]: unknown;
 }
 
 export type LogLine = [level: LogLevel, text: string, fields: LogFields];
 
-/** Pino's methods, which `console` has too: fields first, then the text. */
+/** A logger with pino's method signatures: the fields come first, and then the text. `console` also fits. */
 export interface LogMethods {
   info(fields: LogFields, text: string): void;
   warn(fields: LogFields, text: string): void;
@@ -66,14 +67,17 @@ export function stderrLogger(env: Env = realEnv): Logger {
   return (...line) => writeOrLose(`${formatLine(env.systemTime(), line)}\n`);
 }
 
-/** What cannot be written, to a full disk or a closed pipe, is lost; unheard, its error would end the program. */
+/**
+ * Writes to a stream and ignores failures, such as a full disk or a closed pipe. An unhandled `error` event would crash
+ * the application.
+ */
 export function writeOrLose(text: string, stream: NodeJS.WritableStream = process.stderr): void {
   stream.write(text, (error) => {
     if (error && stream.listenerCount('error', ignore) === 0) stream.once('error', ignore);
   });
 }
 
-/** Emits a process warning, for conditions that no logger can be told about. Its code is `QUORATE_<CODE>`. */
+/** Emits a process warning with the code `QUORATE_<CODE>`, for conditions where no logger is available. */
 export function warnOrLose(event: EventOf<RuntimeLogFields>): void {
   // Node.js writes the warning at an unknown later time, so errors of stderr must be ignored from now on.
   process.stderr.off('error', ignore).on('error', ignore);
@@ -84,13 +88,13 @@ export function warnOrLose(event: EventOf<RuntimeLogFields>): void {
 
 const ignore = (): void => undefined;
 
-/** @throws `badarg` unless it is a logger, false, or not given */
+/** @throws `badarg` unless the value is a logger, false or undefined. */
 export function assertLogger(logger: unknown, what: string): void {
   if (logger === undefined || logger === false || typeof logger === 'function' || isMethods(logger)) return;
   throw invalidType(what, 'logger', 'a function, an object with info, warn and error methods, or false', logger);
 }
 
-/** Some loggers are functions with these methods. */
+/** A logger can be a function that also has these methods, in which case the methods are used. */
 function isMethods(logger: unknown): logger is LogMethods {
   const methods = (logger ?? {}) as Partial<LogMethods>;
   return [methods.info, methods.warn, methods.error].every((method) => typeof method === 'function');

@@ -1,13 +1,16 @@
 /**
- * One signal for thousands of operations at once. Node looks through all listeners of a signal for each that comes or
- * goes, and warns of more than ten: so it gets one for them all.
+ * Lets thousands of operations share one AbortSignal. Node.js scans all listeners of a signal on every add and remove,
+ * and warns above ten listeners, so this module registers a single listener per signal.
  */
 
 const NOTHING = (): void => undefined;
 
 const waiting: WeakMap<AbortSignal, Set<() => void>> = new WeakMap();
 
-/** Has `fn`, which must not throw, run when the signal aborts; not if it has already. Returns how to stop listening. */
+/**
+ * Calls `fn` when the signal aborts, but not if it has already aborted. `fn` must not throw. Returns a function that
+ * unsubscribes.
+ */
 export function onAbort(signal: AbortSignal | undefined, fn: () => void): () => void {
   if (signal === undefined) return NOTHING;
   const all = waiting.get(signal) ?? new Set();
@@ -27,13 +30,16 @@ function tellAll(this: AbortSignal): void {
   for (const fn of all) fn();
 }
 
-/** Until what it returns is called. With `AbortSignal.any` a signal of Node 20 keeps a little of each for ever. */
+/**
+ * Forwards an abort to `controller` until the returned function is called. `AbortSignal.any` is avoided because it
+ * leaks memory on a long-lived signal in Node.js 20.
+ */
 export function abortWith(signal: AbortSignal | undefined, controller: AbortController): () => void {
   if (signal?.aborted === true) controller.abort(signal.reason);
   return onAbort(signal, () => controller.abort(signal?.reason));
 }
 
-/** Runs `work` with a signal that aborts with any of these meanwhile. */
+/** Runs `work` with a signal that aborts when any of `signals` does. */
 export function withAnyOf<T>(
   signals: readonly (AbortSignal | undefined)[],
   work: (signal: AbortSignal) => Promise<T>,
@@ -43,7 +49,7 @@ export function withAnyOf<T>(
   return work(any.signal).finally(() => unlistens.forEach((unlisten) => unlisten()));
 }
 
-/** As options, which have no `signal` where there is none. */
+/** Returns `{ signal }`, or an empty object if there is no signal, for spreading into options. */
 export function signalOption(signal: AbortSignal | undefined): { readonly signal?: AbortSignal } {
   return signal === undefined ? {} : { signal };
 }

@@ -1,5 +1,5 @@
 /**
- * Whether this copy was compiled for `require`. With `node --eval` there is a global `module` too, which is none of
- * ours.
+ * Whether this copy of the library was compiled to CommonJS. `node --eval` defines a global `module`, which does not
+ * count.
  */
 export const isRequired: boolean = typeof module === 'object' && module !== (globalThis as { module?: unknown }).module;

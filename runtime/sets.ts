@@ -1,4 +1,4 @@
-/** Indexes: of everything that stands at a place, a set. */
+/** Helpers for multimaps, which map each key to a set of values. */
 
 interface Index<K, V> {
   get(at: K): Set<V> | undefined;
@@ -12,7 +12,7 @@ export function addTo<K, V>(index: Index<K, V>, at: K, value: V): void {
   else known.add(value);
 }
 
-/** True when nothing is left there. */
+/** Returns true if the last value of the key was removed. */
 export function removeFrom<K, V>(index: Index<K, V>, at: K, value: V): boolean {
   const known = index.get(at);
   if (known === undefined || !known.delete(value) || known.size > 0) return false;

@@ -1,15 +1,15 @@
-/** For errors about the file of a secret: what was given as its path may be the secret itself. */
+/** Redacts paths in errors about secret files. A user may have passed the secret itself where its path was expected. */
 import { existsSync } from 'node:fs';
 import { messageOf } from './errors.ts';
 
-/** A path is known by its first folder, or by its ending. */
+/** Returns the value only if it looks like a path: its first segment exists, or it has a known file extension. */
 export function showPath(given: string): string {
   const first = /^\/*[^/\\]+/.exec(given)?.[0] ?? '';
   const isPath = existsSync(first) || /\.(?:pem|crt|key|txt)$/.test(given);
   return isPath ? given : '<not shown: it may be the secret>';
 }
 
-/** The message of an error about that file; those of the system quote the path. */
+/** Returns the message of a file system error, with the quoted path redacted if necessary. */
 export function showFileError(error: unknown, given: string): string {
   return messageOf(error).replace(`'${given}'`, () => `'${showPath(given)}'`);
 }

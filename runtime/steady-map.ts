@@ -1,15 +1,17 @@
-/** Among so few a plain delete costs nothing. */
+/** Up to this many entries, deleting from the underlying Map is cheap. */
 const FEW = 32;
 
 /**
- * A map in which one key may come and go again and again beside many that stay. A Map of V8 keeps each deleted entry in
- * the chain of its hash until it is laid out anew, so there that costs as much as the Map is large. Here a key that is
- * deleted keeps its entry until half of all are such: the keys have no order to count on.
+ * A map that stays fast when one key is repeatedly added and deleted among many others. V8's Map keeps deleted entries
+ * in their hash chain until it rehashes, so that pattern costs time proportional to the size of the Map.
+ *
+ * This class keeps a tombstone for a deleted key until half of the entries are tombstones. Iteration order is therefore
+ * unspecified.
  */
 export class SteadyMap<K, V extends object | boolean> {
   readonly #entries: Map<K, V | undefined> = new Map();
   #size = 0;
-  /** While there is one, new keys are noted in it. */
+  /** If set, newly added keys are also recorded in this set. */
   added: Set<K> | null = null;
 
   get size(): number {
@@ -47,7 +49,7 @@ export class SteadyMap<K, V extends object | boolean> {
     this.#size = 0;
   }
 
-  /** Quicker than a generator. */
+  /** Iterates over the keys, faster than a generator would. */
   forEachKey(visit: (key: K) => void): void {
     this.#entries.forEach((value, key) => value !== undefined && visit(key));
   }

@@ -1,12 +1,12 @@
 /**
- * How many atoms a peer may make us hold. Atoms are interned weakly: one that nobody refers to any more is given back
- * to the budget that paid for it. Atoms that existed already cost nothing.
+ * Limits the number of atoms that a peer can make this node hold in memory. Only new atoms count. Atoms are interned
+ * weakly, so an atom stops counting once it has been garbage collected.
  */
 import { atom, isKnownAtom, type AtomValue } from '../term/atom.ts';
 
 /**
- * New atoms that one connection may make one thread hold: as many as a large BEAM node has; 255 MB if all names are as
- * long as they may be.
+ * The number of new atoms that one connection may create on one thread. It is enough for a large BEAM node, and amounts
+ * to 255 MB if every name has the maximum length.
  */
 export const CONNECTION_ATOMS_MAX = 250_000;
 
@@ -16,14 +16,14 @@ const finished = new FinalizationRegistry<AtomBudget>((budget) => {
 
 export class AtomBudget {
   readonly atomsMax: number;
-  /** New atoms that came through this budget and are alive. */
+  /** The number of atoms that were created through this budget and have not been collected. */
   held = 0;
 
   constructor(atomsMax = 1_000_000) {
     this.atomsMax = atomsMax;
   }
 
-  /** The atom of that name (or the JavaScript value that it is), or null when it would be one atom too many. */
+  /** Returns the atom with that name, or null if a new atom would exceed the budget. */
   intern(name: string): { readonly value: AtomValue } | null {
     if (isKnownAtom(name)) return { value: atom(name) };
     if (this.held >= this.atomsMax) return null;
@@ -34,5 +34,5 @@ export class AtomBudget {
   }
 }
 
-/** For what the threads of a node send each other. */
+/** An unlimited budget, for messages between the threads of one node. */
 export const OWN_ATOMS: AtomBudget = new AtomBudget(Infinity);

@@ -1,7 +1,8 @@
 /**
- * The bytes of terms, and a cursor; bytes behind `end` are never looked at. Input is hostile: every length is compared
- * with the bytes that are left before anything is allocated, nesting is limited, atoms are counted, and the only error
- * is WireError.
+ * A cursor over encoded terms. It never reads past `end`.
+ *
+ * The input is untrusted. Every length is checked against the remaining bytes before anything is allocated, and
+ * nesting, memory and new atoms are limited. The only error thrown is `WireError`.
  */
 import { WireError } from '../errors.ts';
 import type { AtomValue } from '../term/atom.ts';
@@ -11,27 +12,30 @@ import { DEPTH_MAX } from '../term/sendable.ts';
 import { AtomBudget } from './atom-budget.ts';
 
 export interface DecodeOptions {
-  /** Deepest nesting; default 1100, which is what the encoder sends. */
+  /** The maximum nesting depth. Default 1100, which is also the encoder's limit. */
   readonly depthMax?: number;
-  /** Who pays for atoms that are new; default: 1,000,000 for this reader alone, whatever others have read. */
+  /** The budget that new atoms count against. By default, each reader has its own budget of 1,000,000. */
   readonly atoms?: AtomBudget;
-  /** Floats as `Float` objects when they are whole, so that they go back as floats. Default false. */
+  /** Decodes whole-number floats as `Float` objects, so that they are encoded as floats again. Default false. */
   readonly keepFloats?: boolean;
-  /** The bytes come from a thread of this node: only then a `NodeLocal` arrives as one. Default false. */
+  /** Whether the bytes come from a thread of this node. Only then is a `NodeLocal` decoded as such. Default false. */
   readonly isOwnNode?: boolean;
   /**
-   * @internal The term is only encoded again: its regular expressions have a source and flags, and match nothing, and
-   * its new atoms are not interned.
+   * Set if the term will only be encoded again. Its new atoms are not interned, and its regular expressions are not
+   * compiled: they keep their source and flags but match nothing. @internal
    */
   readonly skims?: boolean;
-  /** Replaces each decoded pid, for example by the one object of a process of this thread. */
+  /** Replaces each decoded pid, for example with the canonical object of a local process. */
   readonly pid?: (pid: Pid) => Pid;
 }
 
 const MEMORY_MAX = 512 * 1024 * 1024;
-/** Of each element of a list or tuple. */
+/** The memory budget charged for each element of a list or tuple. */
 export const ELEMENT_COST = 16;
-/** Of each key of a map or set, for its time too: the engine's tables are slow beyond two million. */
+/**
+ * The memory budget charged for each key of a map or set. It also covers time, because V8's hash tables are slow beyond
+ * two million entries.
+ */
 export const KEY_COST = 256;
 const PATTERN_CHARACTERS_MAX = 4096;
 
@@ -39,25 +43,25 @@ export abstract class ByteReader {
   /** @internal */
   readonly bytes: Uint8Array;
   position: number;
-  /** Where the input ends; may be set for a part of a larger one. */
+  /** The end of the input. It can be set to read one part of a larger buffer. */
   end: number;
   /** @internal */
   readonly depthMax: number;
-  /** Who pays for new atoms from here on. */
+  /** The budget that new atoms count against. */
   atoms: AtomBudget;
-  /** @internal set for a while when a map has keys that only differ as floats */
+  /** Also set temporarily inside a map key, because keys may differ only in being floats. @internal */
   keepFloats: boolean;
-  /** Whether what comes next was written by this node. */
+  /** Whether the next term was encoded by this node. */
   isOwnNode = false;
   /**
-   * @internal memory that may still be taken, besides what the bytes take, and characters of regular expressions that
-   * may still come
+   * The remaining memory budget in bytes, which excludes the input itself, and the remaining budget for regular
+   * expressions in characters. @internal
    */
   memoryLeft = 0;
   patternsLeft = 0;
   /** @internal */
   readonly skims: boolean;
-  /** @internal the atoms that were skimmed: within one term a name is still one object */
+  /** The atoms decoded in `skims` mode, so that equal names still decode to the same object. @internal */
   skimmed: Map<string, AtomValue> | null = null;
   /** @internal */
   isInFun = false;
@@ -78,12 +82,12 @@ export abstract class ByteReader {
     this.pid = options?.pid;
   }
 
-  /** The next value, with at most `left` levels of containers. @internal */
+  /** Decodes the next value, with at most `left` levels of nested containers. @internal */
   abstract value(left: number): unknown;
 
   /**
-   * Was what comes next written by this node? Else it may cost only so much, about: an empty list is one byte, and 44
-   * in memory.
+   * Declares whether the next term was encoded by this node, and resets the budgets. Terms from other nodes get a
+   * memory budget because decoding amplifies them: an empty list has 1 byte on the wire and 44 in memory.
    */
   trust(isOwnNode: boolean): void {
     this.isOwnNode = isOwnNode;
@@ -92,7 +96,7 @@ export abstract class ByteReader {
     this.patternsLeft = isOwnNode ? Infinity : PATTERN_CHARACTERS_MAX;
   }
 
-  /** @internal makes sure that `count` more bytes are there */
+  /** Fails unless `count` more bytes are available. @internal */
   need(count: number): void {
     if (count > this.end - this.position) {
       this.fail(`a term needs ${count} more bytes, there are ${Math.max(0, this.end - this.position)}`);
@@ -131,7 +135,7 @@ export abstract class ByteReader {
     );
   }
 
-  /** @internal a count of elements, each of which takes at least `bytesEach` bytes */
+  /** Reads an element count, and checks that the input has at least `bytesEach` bytes for each element. @internal */
   count(bytesEach: number): number {
     const count = this.u32();
     if (count > (this.end - this.position) / bytesEach) {
@@ -140,14 +144,14 @@ export abstract class ByteReader {
     return count;
   }
 
-  /** @internal a count of bytes that are there */
+  /** Reads a byte count, and checks that the input has that many bytes. @internal */
   size(): number {
     const size = this.u32();
     this.need(size);
     return size;
   }
 
-  /** @internal about so much memory is going to be taken, or gone through again */
+  /** Charges the memory budget for an estimated allocation, or for bytes that will be traversed again. @internal */
   spend(bytes: number): void {
     this.memoryLeft -= bytes;
     if (this.memoryLeft < 0)

@@ -1,12 +1,14 @@
 /**
- * One growing buffer and a cursor. Who writes calls `reserve` for what it is about to write and then stores bytes at
- * `position` itself, or uses the small helpers. `take` hands out what was written and goes on behind it, so that a
- * connection can give the bytes to its socket without copying and without waiting for them to be sent.
+ * A growing buffer with a cursor. A caller either uses the helper methods, or calls `reserve` and then stores bytes at
+ * `position` itself.
+ *
+ * `take` returns the written bytes and continues after them. A connection can therefore pass the bytes to its socket
+ * without copying them or waiting until they are sent.
  */
 
 const SIZE_MIN = 256;
 
-/** Thrown by a writer that would have to grow beyond its `bytesMax`. */
+/** Thrown when a writer would have to grow beyond its `bytesMax`. */
 export const TOO_LARGE: Error = new RangeError('too large');
 
 export class ByteWriter {
@@ -20,7 +22,9 @@ export class ByteWriter {
     this.buffer = Buffer.allocUnsafeSlow(this.#size);
   }
 
-  /** Makes room for `count` more bytes at `position`. May replace `buffer`: read it again afterwards. */
+  /**
+   * Ensures space for `count` more bytes at `position`. It may replace `buffer`, so read that field again afterward.
+   */
   reserve(count: number): void {
     if (this.position + count > this.buffer.length) this.#grow(this.position + count);
   }
@@ -44,7 +48,7 @@ export class ByteWriter {
     this.position += 4;
   }
 
-  /** Stores a 32-bit number at a place that was written already, for example a length that is known only later. */
+  /** Overwrites four bytes at `position`, for example with a length that was not known earlier. */
   putU32(position: number, value: number): void {
     const { buffer } = this;
     buffer[position] = value >>> 24;
@@ -61,14 +65,14 @@ export class ByteWriter {
       this.position += length;
       return;
     }
-    // A call of `set` costs more than a few bytes copied by hand.
+    // A loop is faster than `set` for a few bytes.
     const { buffer } = this;
     let at = this.position;
     for (let i = 0; i < length; i++) buffer[at++] = source[i] as number;
     this.position = at;
   }
 
-  /** What was written since the beginning or the last `take`; it is the caller's, later writes do not touch it. */
+  /** Returns the bytes written since the last `take`. The caller owns them, and later writes do not change them. */
   take(): Uint8Array {
     const taken = this.buffer.subarray(0, this.position);
     const left = this.buffer.length - this.position;
@@ -77,7 +81,7 @@ export class ByteWriter {
     return taken;
   }
 
-  /** A copy of what was written. */
+  /** Returns a copy of the written bytes. */
   copy(start = 0): Uint8Array {
     return Uint8Array.prototype.slice.call(this.buffer, start, this.position);
   }

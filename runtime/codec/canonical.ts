@@ -1,6 +1,6 @@
 /**
- * One string per term, for use as a key of Maps and for comparing bytes: terms that are equal at a BEAM node (`=:=`)
- * have the same.
+ * A canonical encoding of terms as strings, for use as Map keys and for comparison. Terms that are equal in Erlang
+ * (`=:=`) have the same encoding.
  */
 import type { DecodeOptions } from './byte-reader.ts';
 import { readLatin1 } from './latin1.ts';
@@ -11,18 +11,18 @@ const BYTES_KEPT_MAX = 64 * 1024;
 let scratch: TermWriter | null = null;
 
 /**
- * The canonical encoding without the version byte, one character (U+0000 to U+00FF) per byte: maps and sets in the
- * order of their encoded keys, bigints as integers, bytes as binaries. `decodeCanonicalKey` gives an equal term. Most
- * keys are short strings: theirs are ASCII, which is quicker to send than other text.
+ * Returns the canonical encoding without the version byte, with one character (U+0000 to U+00FF) per byte. Maps and
+ * sets are sorted by their encoded keys, bigints are plain integers, and byte arrays are plain binaries. Most keys are
+ * short strings, whose encoding is ASCII and therefore cheap to send.
  *
- * `asKey` is for keys that people of JavaScript choose: 0 and -0, which are `===`, have one encoding, and bytes have
- * another one than the string that they would be.
+ * `asKey` follows JavaScript's expectations for keys that applications choose: 0 and -0 are the same key, and a byte
+ * array differs from the string with the same bytes.
  *
- * @throws `not_sendable`; `TOO_LARGE` at about `bytesMax`
+ * @throws `not_sendable`, or `TOO_LARGE` if the encoding exceeds roughly `bytesMax`.
  */
 export function canonicalKey(value: unknown, asKey = false, bytesMax: number = Infinity): string {
   const writer = scratch ?? new TermWriter(256, true);
-  // A getter in the value may ask for a key itself.
+  // A getter in the value may call this function again, and must not get the same writer.
   scratch = null;
   writer.position = 0;
   writer.asKey = asKey;
@@ -33,7 +33,7 @@ export function canonicalKey(value: unknown, asKey = false, bytesMax: number = I
   return key;
 }
 
-/** The term that a canonical key stands for. */
+/** Decodes a canonical key. The result equals the term that was encoded. */
 export function decodeCanonicalKey(key: string, options?: DecodeOptions): unknown {
   const bytes = Buffer.from(key, 'latin1');
   const reader = new TermReader(bytes, 0, bytes.length, options);

@@ -1,4 +1,4 @@
-/** Operation numbers of control messages. The ones with a trace token are one element longer. */
+/** The operation numbers of control messages. The `_TT` variants have an extra element for a trace token. */
 
 export const LINK = 1;
 export const SEND = 2;
@@ -30,6 +30,6 @@ export const ALIAS_SEND_TT = 34;
 export const UNLINK_ID = 35;
 export const UNLINK_ID_ACK = 36;
 
-/** Bits of a spawn reply. */
+/** The flag bits of a spawn reply. */
 export const SPAWN_LINKED = 1;
 export const SPAWN_MONITORED = 2;

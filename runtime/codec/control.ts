@@ -19,16 +19,16 @@ import * as Tag from './tags.ts';
 import { TermReader } from './term-reader.ts';
 import { TermWriter, writeAtom, writeBigint, writePid, writeRef, writeTupleHeader } from './term-writer.ts';
 
-/** In a control message: the tuple's tag and size, then the operation, a small integer. */
+/** The offset of the operation number, after the tuple's tag and size and the integer's tag. */
 export const OPERATION_AT = 3;
 
-/** Where older protocols had the cookie. */
+/** The placeholder for the element that held the cookie in older protocol versions. */
 const unused = nameAtom('');
 
 /**
  * Writes the control tuple, without a version byte.
  *
- * @throws `not_sendable` for options or a group leader that is no term
+ * @throws `not_sendable` if the spawn options or the group leader cannot be encoded.
  */
 export function writeControl(writer: TermWriter, signal: Signal): void {
   switch (signal.kind) {
@@ -67,7 +67,7 @@ export function writeControl(writer: TermWriter, signal: Signal): void {
   }
 }
 
-/** A signal's control tuple and what follows it, without version bytes. */
+/** A signal's encoded control tuple and payload, without version bytes. */
 export interface EncodedMessage {
   readonly control: Uint8Array;
   readonly payload: Uint8Array | null;
@@ -112,7 +112,7 @@ function head(writer: TermWriter, size: number, op: number): void {
   writer.position = position + 4;
 }
 
-/** What goes along takes the place of OTP's trace token. The old form, without a sender, has nothing. */
+/** The trace context takes the place of OTP's trace token. The legacy form without a sender carries no context. */
 function writeMessage(writer: TermWriter, signal: MessageSignal): void {
   const { context } = signal;
   const more = context === undefined ? 0 : 1;
@@ -137,7 +137,7 @@ function writeMessage(writer: TermWriter, signal: MessageSignal): void {
   if (more === 1) writer.term(context, 'context');
 }
 
-/** The control message of a signal that goes to a node of another kind: nothing goes along there. */
+/** Removes the trace context from a control message, for a peer that is not a quorate node. */
 export function withoutContext(control: Uint8Array): Uint8Array {
   const op = control[OPERATION_AT];
   if (op !== Op.SEND_SENDER_TT && op !== Op.REG_SEND_TT && op !== Op.ALIAS_SEND_TT) return control;
@@ -185,14 +185,14 @@ function writeSpawnReply(writer: TermWriter, signal: SpawnReplySignal): void {
   writePidOrAtom(writer, signal.result);
 }
 
-/** A signal whose payload, if any, was not decoded yet: that field is undefined. */
+/** A signal whose payload, if it has one, has not been decoded yet. The payload's field is undefined. */
 export interface PendingSignal {
   readonly signal: Signal;
-  /** Which field follows in the frame. */
+  /** The field of the signal that the payload belongs in. */
   readonly payload: 'message' | 'reason' | 'args' | null;
-  /** The control message as it came, for the thread that the signal is for; none if it was made up here. */
+  /** The encoded control message, for forwarding to the receiver's thread. Absent if this node created the signal. */
   control?: Uint8Array;
-  /** Of what one message may take, after a control message that can have any term in it. */
+  /** The memory budget that remains for the payload, if the control message could contain arbitrary terms. */
   memoryLeft?: number;
 }
 
@@ -211,8 +211,8 @@ export function readControl(reader: TermReader): PendingSignal {
 }
 
 /**
- * The operations that nearly all frames carry, field by field, without a tuple made of them. Null for anything else,
- * and for one with a wrong field: then nothing has been read, and the general way says what is wrong.
+ * The fast path: decodes the most common operations without building a tuple. For other operations and invalid fields
+ * it returns null and leaves the cursor unchanged, so that the general path can report the error.
  */
 function readCommon(reader: TermReader): PendingSignal | null {
   const { bytes, position } = reader;
@@ -248,16 +248,16 @@ function readMessage(reader: TermReader, op: number, size: number): PendingSigna
   return null;
 }
 
-/** The whole signal of another node; its payload, if it has one, comes next. */
+/** Completes a signal from another node by decoding its payload, if it has one, from `reader`. */
 export function readForeign(pending: PendingSignal, reader: TermReader): Signal {
   if (pending.payload === null) return pending.signal;
   reader.memoryLeft = pending.memoryLeft ?? reader.memoryLeft;
   return completeSignal(pending, reader.term());
 }
 
-/** Puts the payload into the pending signal, which is then whole. */
+/** Stores the payload in the pending signal and returns the complete signal. */
 export function completeSignal(pending: PendingSignal, payload: unknown): Signal {
-  // The signal was made for this; a copy would be one more object for each message.
+  // The signal is changed in place, which saves one allocation per message.
   const signal = pending.signal as { message?: unknown; reason?: unknown; args?: unknown };
   if (pending.payload === 'message') signal.message = payload;
   else if (pending.payload === 'reason') signal.reason = payload;
@@ -265,7 +265,7 @@ export function completeSignal(pending: PendingSignal, payload: unknown): Signal
   return pending.signal;
 }
 
-/** The elements of a control tuple, taken with a check of each one's type. */
+/** Converts a control tuple to a signal, and checks the type of each element. */
 class ControlFields {
   readonly #fields: readonly unknown[];
   readonly #start: number;
@@ -303,7 +303,7 @@ class ControlFields {
     }
   }
 
-  /** With what stands at `index`, if there is something and it is not OTP's. */
+  /** Adds the trace context at `index`, if there is one. A tuple there is an OTP trace token, which is dropped. */
   #followed(signal: MessageSignal, index: number): PendingSignal {
     const context = this.#fields[index];
     const isOurs = context !== undefined && !(context instanceof Tuple);
@@ -445,8 +445,8 @@ class ControlFields {
   }
 
   /**
-   * A name may be any atom. Four of them are JavaScript values; nobody is registered under those here, but the answer
-   * must carry the name, and the peer has done nothing wrong: so an atom that equals no other.
+   * Reads a name, which may be any atom. Four atoms decode to JavaScript values and cannot be registered here. They are
+   * still valid input, and the reply must repeat the name, so they become atoms that are not interned.
    */
   #name(index: number): Atom {
     const value = this.#fields[index];

@@ -1,7 +1,8 @@
 /**
- * The capabilities that nodes tell each other in the handshake. Both sides use what both have. Without the mandatory
- * ones OTP refuses a node (`not_allowed`), and so do we. MANDATORY_25_DIGEST stands for the eleven of them that OTP 25
- * asks for.
+ * The capability flags that nodes exchange in the handshake. A connection uses the flags that both sides have.
+ *
+ * Like OTP, quorate refuses a peer that lacks a mandatory flag (`not_allowed`). MANDATORY_25_DIGEST implies all the
+ * flags that OTP 25 requires.
  */
 import { invalidArgument } from '../invalid-argument.ts';
 
@@ -9,9 +10,9 @@ export interface DistributionFlag {
   readonly name: string;
   readonly bit: bigint;
   readonly meaning: string;
-  /** A node without it cannot be talked to. */
+  /** Whether a peer without this flag is refused. */
   readonly mandatory: boolean;
-  /** We offer it. */
+  /** Whether quorate nodes offer this flag. */
   readonly offered: boolean;
 }
 
@@ -52,25 +53,25 @@ export const FLAGS: readonly DistributionFlag[] = [
   flag('ALTACT_SIG', 1n << 37n, 'known', 'one control message for all variants of sending'),
 ];
 
-/** The bit of a flag, by its name in the protocol. */
+/** Returns the bit of a flag, given its name in the protocol. */
 export function flagBit(name: string): bigint {
   const found = FLAGS.find((known) => known.name === name);
   if (found === undefined) throw invalidArgument('flagBit', 'name', 'a distribution flag', name);
   return found.bit;
 }
 
-/** The node shows itself: both sides set it, or the connection is hidden. */
+/** Marks a visible node. A connection is hidden unless both sides set this flag. */
 export const FLAG_PUBLISHED: bigint = flagBit('PUBLISHED');
 
 const digest = flagBit('MANDATORY_25_DIGEST');
 const offered = FLAGS.reduce((bits, each) => (each.offered ? bits | each.bit : bits), 0n);
 
-/** What we offer. A hidden node does not publish itself. */
+/** The flags that this node offers. A hidden node omits PUBLISHED. */
 export function ourFlags(options: { readonly hidden: boolean }): bigint {
   return options.hidden ? offered : offered | FLAG_PUBLISHED;
 }
 
-/** Names of mandatory flags that a peer lacks; none when it offers the digest. */
+/** Returns the names of the mandatory flags that a peer lacks. MANDATORY_25_DIGEST counts as all of them. */
 export function missingMandatory(flags: bigint): string[] {
   if ((flags & digest) !== 0n) return [];
   return FLAGS.filter((each) => each.mandatory && (flags & each.bit) === 0n).map((each) => each.name);

@@ -1,11 +1,13 @@
 /**
- * Large messages in parts. A fragmented message is
+ * Splits large messages into fragments and reassembles them. A fragmented message has this layout:
  *
- *     131, 69, Sequence:64, Count:64, 0, Control, first part of the payload
- *     131, 70, Sequence:64, Count-1:64, next part   ... down to 1
+ * ```
+ * 131, 69, Sequence:64, Count:64, 0, Control, first part of the payload
+ * 131, 70, Sequence:64, Count-1:64, next part   ... down to 1
+ * ```
  *
- * Parts of one sequence arrive in order; other frames, of other sequences too, may come between them. The 0 says that
- * there are no atom cache references, which we never agree to.
+ * The fragments of one sequence arrive in order, but other frames may come between them. The 0 is the number of atom
+ * cache references, which quorate never negotiates.
  */
 import { WireError } from '../errors.ts';
 import { ByteWriter } from './byte-writer.ts';
@@ -13,20 +15,20 @@ import * as Tag from './tags.ts';
 
 export const FRAGMENT_FIRST = 69;
 export const FRAGMENT_NEXT = 70;
-/** What OTP puts into one part. */
+/** The fragment size that OTP uses. */
 export const PART_BYTES: number = 64 * 1024;
 
 const FIRST_HEADER_BYTES = 19;
 const NEXT_HEADER_BYTES = 18;
 
-/** One frame, without its length: the bytes of `head`, then those of `part`. */
+/** One frame without its length prefix. It consists of `head` followed by `part`. */
 export interface Fragment {
   readonly head: Uint8Array;
   /** A view of the payload. */
   readonly part: Uint8Array;
 }
 
-/** `payload` is an encoded term without version byte; `sequence` is in use for no other message of this connection. */
+/** `payload` is an encoded term without a version byte. `sequence` must be unique within the connection. */
 export function splitFragments(
   control: Uint8Array,
   payload: Uint8Array,
@@ -58,19 +60,19 @@ function fragmentHead(tag: number, sequence: bigint, count: number): ByteWriter 
 }
 
 export interface AssemblerOptions {
-  /** Bytes of all unfinished messages together. */
+  /** The maximum total size of all incomplete messages. */
   readonly bytesMax: number;
-  /** Unfinished messages at one time; default 4096 (one per sending process of the peer). */
+  /** The maximum number of incomplete messages. Each sending process of the peer has at most one. Default 4096. */
   readonly sequencesMax?: number;
 }
 
 interface Unfinished {
   readonly bytes: ByteWriter;
-  /** Parts that are still to come. */
+  /** The number of fragments that are still missing. */
   left: bigint;
 }
 
-/** Puts the parts of one connection together. Memory is bounded by the options, and by what has arrived. */
+/** Reassembles the fragments of one connection. It allocates memory only for bytes that have arrived. */
 export class FragmentAssembler {
   readonly #bytesMax: number;
   readonly #sequencesMax: number;
@@ -82,16 +84,16 @@ export class FragmentAssembler {
     this.#sequencesMax = options.sequencesMax ?? 4096;
   }
 
-  /** Bytes of messages that are not whole yet. */
+  /** The total size of the incomplete messages. */
   get heldBytes(): number {
     return this.#held;
   }
 
   /**
-   * Takes a frame that begins with 131, 69 or 131, 70. Gives control message and payload, one after the other and
-   * without version bytes, when it was the last part; else null.
+   * Adds a frame that starts with `131, 69` or `131, 70`. After the last fragment, it returns the control message
+   * followed by the payload, without version bytes. Otherwise it returns null.
    *
-   * @throws `bad_frame` (WireError) for parts out of order, unknown sequences, and more than the options allow
+   * @throws `bad_frame` if a fragment is out of order, belongs to an unknown sequence or exceeds a limit.
    */
   add(frame: Uint8Array): Uint8Array | null {
     const isFirst = frame[1] === FRAGMENT_FIRST;

@@ -1,16 +1,16 @@
 /**
- * Cuts a byte stream into frames: a length of 2 bytes during the handshake and of 4 after it, then that many bytes. An
- * empty frame of the second kind is a tick.
+ * Splits a byte stream into length-prefixed frames. The prefix has 2 bytes during the handshake and 4 bytes afterward.
+ * After the handshake, an empty frame is a tick (a heartbeat).
  *
- * Frames are pulled, one `next` at a time, so the framing can change between two frames of one chunk. A frame that lies
- * in one chunk is a view of it; only a frame that is spread over chunks is assembled, in a buffer that grows with what
- * has arrived, never with what was announced.
+ * The caller pulls one frame at a time, so the framing can change in the middle of a chunk. A frame within one chunk is
+ * returned as a view. A frame that spans chunks is copied to a buffer, which grows with the bytes that have arrived
+ * rather than with the declared length.
  */
 import { WireError } from '../errors.ts';
 
 export interface Framing {
   readonly lengthBytes: 2 | 4;
-  /** Longer frames are an error as soon as their length is known. */
+  /** A longer frame is rejected as soon as its length prefix has been read. */
   readonly frameBytesMax: number;
 }
 
@@ -21,7 +21,7 @@ export class FrameParser {
   #framing: Framing;
   #chunk: Uint8Array = NOTHING;
   #at = 0;
-  /** The length so far, and how many of its bytes were seen. */
+  /** The length prefix decoded so far, and the number of its bytes that have been read. */
   #length = 0;
   #lengthSeen = 0;
   #assembly: Uint8Array = NOTHING;
@@ -32,17 +32,17 @@ export class FrameParser {
     this.#framing = framing;
   }
 
-  /** From the next frame on. Only between frames, that is, after `next` gave one. */
+  /** Changes the framing for the following frames. Call it only between frames. */
   setFraming(framing: Framing): void {
     this.#framing = framing;
   }
 
-  /** Bytes that were pushed and not given out. */
+  /** The number of bytes that have been pushed but not yet returned in a frame. */
   get bufferedBytes(): number {
     return this.#chunk.length - this.#at + this.#lengthSeen + this.#assembled;
   }
 
-  /** Takes the next bytes of the stream; they must not change afterwards. Call `next` until it gives null. */
+  /** Appends a chunk, which must not be modified afterward. Then call `next` until it returns null. */
   push(chunk: Uint8Array): void {
     const rest = this.#chunk.length - this.#at;
     this.#chunk = rest === 0 ? chunk : Buffer.concat([this.#chunk.subarray(this.#at), chunk]);
@@ -50,9 +50,9 @@ export class FrameParser {
   }
 
   /**
-   * The next whole frame without its length, or null when more bytes are needed.
+   * Returns the next frame without its length prefix, or null if more bytes are needed.
    *
-   * @throws `bad_frame` (WireError) for a frame over the limit; the parser is of no use afterwards.
+   * @throws `bad_frame` if the frame exceeds the limit. The parser cannot be used afterward.
    */
   next(): Uint8Array | null {
     if (!this.#readLength()) return null;
@@ -88,7 +88,7 @@ export class FrameParser {
     return true;
   }
 
-  /** Moves `count` bytes of the chunk to the assembly. */
+  /** Moves `count` bytes from the chunk to the assembly buffer. */
   #assemble(count: number): void {
     if (count === 0) return;
     const needed = this.#assembled + count;

@@ -1,6 +1,6 @@
 /**
- * Bytes as texts with one character (U+0000 to U+00FF) each. For a few of them a call into Node costs more than they
- * do.
+ * Converts between bytes and strings with one character (U+0000 to U+00FF) per byte. Short inputs use a loop, which is
+ * faster than a call into Node.js's native code.
  */
 
 const READ_BY_HAND_MAX = 12;
@@ -16,7 +16,7 @@ export function readLatin1(bytes: Uint8Array, start: number, end: number): strin
   return String.fromCharCode.apply(null, codes);
 }
 
-/** There has to be room for it. */
+/** The caller must ensure that `bytes` has enough space. */
 export function writeLatin1(bytes: Uint8Array, start: number, text: string): void {
   const { length } = text;
   if (length > WRITE_BY_HAND_MAX) latin1Write.call(bytes, text, start, length);

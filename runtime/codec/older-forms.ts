@@ -1,7 +1,7 @@
 /**
- * Control messages for peers that have not offered all we can: each optional flag stands for a form of its own, and OTP
- * sends the older form without it, or nothing where there is none. Signals are encoded before it is known who gets
- * them, so encoded ones are rewritten here.
+ * Rewrites control messages for peers that lack optional distribution flags. Without a flag, OTP sends the older form
+ * of the message, or nothing if there is no older form. Signals are encoded before the peer's flags are known, so this
+ * module works on encoded messages.
  */
 import type { Signal } from '../term/signal.ts';
 import { nameAtom } from '../term/atom.ts';
@@ -17,7 +17,7 @@ const EXIT_PAYLOAD = flagBit('EXIT_PAYLOAD');
 const UNLINK_ID = flagBit('UNLINK_ID');
 const SPAWN = flagBit('SPAWN');
 const ALIAS = flagBit('ALIAS');
-/** OTP sends nothing about monitors to who lacks one of the two. */
+/** OTP sends no monitor signals to a peer that lacks either of these flags. */
 const MONITORS = flagBit('DIST_MONITOR') | flagBit('DIST_MONITOR_NAME');
 const ALL = SEND_SENDER | EXIT_PAYLOAD | UNLINK_ID | SPAWN | ALIAS | MONITORS;
 
@@ -30,13 +30,13 @@ const OLDER_EXITS: ReadonlyMap<number, number> = new Map([
 const NOTSUP = nameAtom('notsup');
 
 export interface OlderForm {
-  /** Null: the peer has no word for it. */
+  /** Null if the peer supports no form of this signal. */
   readonly message: EncodedMessage | null;
-  /** What the sender would have heard from a peer that understands, or null. */
+  /** The reply to deliver locally in place of the reply that the peer cannot send, or null. */
   readonly answer: Signal | null;
 }
 
-/** Whether a peer with these flags takes signals as they are written first. */
+/** Whether a peer with these flags accepts all signals without rewriting. */
 export function takesAllForms(flags: bigint): boolean {
   return (flags & ALL) === ALL;
 }
@@ -85,7 +85,7 @@ function rewritten(signal: Signal, { payload }: EncodedMessage): EncodedMessage 
   return { control: writer.copy(), payload };
 }
 
-/** `{24, From, To}` and a reason become `{3, From, To, Reason}`; the same for 26 and 28. */
+/** Turns `{24, From, To}` and its payload into `{3, From, To, Reason}`, and likewise for operations 26 and 28. */
 function withReasonInside({ control, payload }: EncodedMessage): EncodedMessage {
   const [tag = 0, size = 0, integer = 0, op = 0] = control;
   const older = OLDER_EXITS.get(op);

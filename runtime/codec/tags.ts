@@ -1,4 +1,4 @@
-/** Tags of the external term format, by the names of its specification. */
+/** The tags of Erlang's external term format. */
 
 export const VERSION = 131;
 

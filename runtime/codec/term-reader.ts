@@ -19,19 +19,20 @@ import { ByteReader, ELEMENT_COST, KEY_COST } from './byte-reader.ts';
 import { readLatin1 } from './latin1.ts';
 import * as Tag from './tags.ts';
 
-/** What containers take, about, with few elements. */
+/** Estimated sizes in memory, which are charged to the reader's budget. */
 const EMPTY_LIST_BYTES = 44;
 const NUMBER_BYTES = 16;
 const CONTAINER_BYTES = 128;
 
 export class TermReader extends ByteReader {
-  /** @throws `bad_frame` (WireError) when the bytes are not a term. */
+  /** Decodes the next term. @throws `bad_frame` if the bytes are not a valid term. */
   term(): unknown {
     try {
       return this.value(this.depthMax);
     } catch (error) {
       if (error instanceof WireError) throw error;
-      // whatever is too much for the engine, as for its stack or its strings, costs the connection and not the thread
+      // Input that exceeds a V8 limit, such as stack depth or string length, must close the connection, not crash the
+      // thread.
       throw new WireError(`a term is too large or too deep to read (${String(error)})`, this.position, {
         cause: error,
       });
@@ -117,7 +118,7 @@ function enter(reader: TermReader, left: number): number {
 // Tuples and lists. Arrays grow as elements arrive, because nested lists that each announce all remaining bytes would
 // otherwise multiply the memory used.
 
-/** What a short one takes. */
+/** The estimated size in memory of a short list of bytes. */
 const STRING_LIST_BYTES = 160;
 
 const jsAtom = nameAtom('$js');
@@ -128,7 +129,10 @@ const setAtom = nameAtom('set');
 const regexpAtom = nameAtom('regexp');
 const dateAtom = nameAtom('date');
 
-/** `left` is -1 where one level too many begins: only a form that is no container may stand there. */
+/**
+ * `left` is -1 at the depth limit. A tuple is allowed there only if it is the `$js` form of a value that is not a
+ * container.
+ */
 function readTuple(reader: ByteReader, tag: number, left: number): unknown {
   const size = tupleSize(reader, tag);
   const first = size === 0 ? undefined : reader.value(left);
@@ -152,8 +156,8 @@ function readElements(reader: ByteReader, first: unknown, size: number, left: nu
 }
 
 /**
- * A tuple that begins with `$js`. What is none of our forms stays the tuple that it is; sent on, it goes in another
- * one: two levels are counted for it at once.
+ * Decodes a tuple that starts with `$js`. If it is not a known form, it stays a tuple. The encoder would wrap that
+ * tuple in another one, so it counts as two levels of nesting.
  */
 function readJs(reader: ByteReader, size: number, left: number): unknown {
   const deeper = Math.max(left - 1, -1);
@@ -173,11 +177,11 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   const elements = new Tuple();
   elements[0] = jsAtom;
   elements[1] = kind;
-  // The list of a set is the second level itself.
+  // The list inside a set is already the second level, so it does not count again.
   const isSet = kind === setAtom && size === 3 && (next === Tag.LIST || next === Tag.NIL || next === Tag.STRING);
-  // A date is no level, and an invalid one has the form of NaN in it.
+  // A date does not count as a level, although an invalid date contains the tuple for NaN.
   const hasPair = kind === dateAtom && next === Tag.SMALL_TUPLE && reader.bytes[reader.position + 1] === 2;
-  // Nor is a regular expression, whose source may have the form of a text that is not well-formed.
+  // A regular expression does not count either, although its source may be the tuple for a UTF-16 string.
   const hasTriple = kind === regexpAtom && next === Tag.SMALL_TUPLE && reader.bytes[reader.position + 1] === 3;
   const inner = isSet ? left : deeper;
   const ofFirst = (hasPair && size === 3) || (hasTriple && size === 4) ? Math.max(deeper, 0) : inner;
@@ -193,11 +197,11 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
   return value === NOT_A_FORM ? elements : value;
 }
 
-/** Of each element of a tail that came in another form: it is copied once more for each list around it. */
+/** The budget charged for each element of a separately decoded tail, which is copied once per enclosing list. */
 const TAIL_COST = 32;
 const IMPROPER_BYTES = 80;
 
-/** A list whose tail is a list goes on in it, without nesting: a chain of a million cells is one array. */
+/** A tail that is itself a list is appended without recursion, so a chain of a million cells becomes one array. */
 function readList(reader: ByteReader, left: number): unknown {
   const elements: unknown[] = [];
   for (;;) {
@@ -221,7 +225,7 @@ function readList(reader: ByteReader, left: number): unknown {
   }
 }
 
-/** A list of bytes in its short form. It is counted as the long one, in which it is sent on. */
+/** Decodes the compact form of a list of bytes. It is charged like the long form, in which it would be forwarded. */
 function readStringList(reader: ByteReader): number[] {
   const length = reader.u16();
   reader.need(length);
@@ -234,15 +238,15 @@ function readStringList(reader: ByteReader): number[] {
 // A map becomes an object if all keys are strings, a struct if all keys are atoms, and a Map otherwise. Properties are
 // defined, never assigned through a setter. As on the BEAM, a duplicate key is an error.
 
-/** Of each byte of a key inside of a key: it is gone through once more for each map around it. */
+/** The budget charged for each byte of a key within a key, which is traversed again for each enclosing map. */
 const INNER_KEY_COST = 256;
-/** Of each byte of a map inside of a key, values too: to compare such keys each map in them is sorted and copied. */
+/** The budget charged for each byte of a map within a key. Comparing such keys sorts and copies the map. */
 const INNER_MAP_COST = 8;
-/** To compare a key of many parts takes so many times what it takes to read it. */
+/** Comparing a large compound key costs this many times as much as decoding it. */
 const LARGE_KEY_TIMES = 16;
 const LARGE_KEY_BYTES = 256;
 
-/** `asMap`: a Map whatever its keys are. */
+/** With `asMap`, the result is a Map regardless of its keys. */
 function readMap(reader: ByteReader, left: number, asMap: boolean): object {
   const { position } = reader;
   const size = reader.count(2);
@@ -261,7 +265,10 @@ function readPairs(reader: ByteReader, size: number, left: number, asMap: boolea
   return asMap ? entries : plainIfAlike(entries);
 }
 
-/** Keys may be text or atoms whatever their tags say, as is text that is not well-formed Unicode. */
+/**
+ * Converts a Map to an object or struct if all its keys are strings or all are atoms. Tags alone cannot decide this: a
+ * string that is not well-formed Unicode arrives as a tuple.
+ */
 function plainIfAlike(entries: ReadonlyMap<unknown, unknown>): object {
   if (!needsMark(entries)) return entries;
   const [first] = entries.keys();
@@ -277,8 +284,8 @@ function isAtomTag(tag: number | undefined): boolean {
 }
 
 /**
- * Floats inside of a key that is a container stay floats, so that `{1}` and `{1.0}` stay two keys. Such keys are
- * compared with each other, hence a limit of their own on depth.
+ * Decodes a map key. Floats inside a compound key stay floats, so that `{1}` and `{1.0}` remain distinct. Compound keys
+ * have a lower depth limit because they must be compared with each other.
  */
 function readKey(reader: ByteReader, left: number): unknown {
   const tag = reader.bytes[reader.position];
@@ -297,13 +304,13 @@ function readKey(reader: ByteReader, left: number): unknown {
   if (isInKey) {
     if (typeof key === 'object') reader.spend(INNER_KEY_COST * bytes);
   } else if (!reader.isOwnNode && bytes > LARGE_KEY_BYTES) {
-    // no more than its bytes can weigh: the keys inside of it have paid for being compared
+    // The charge is capped by the key's size, because nested keys have already been charged for their comparison.
     reader.spend(LARGE_KEY_TIMES * Math.min(memoryLeft - reader.memoryLeft, INNER_KEY_COST * bytes));
   }
   return key;
 }
 
-/** The first key is a binary: an object, unless a key turns up that is no text. */
+/** Decodes a map whose first key is a binary. It falls back to a Map at the first key that is not a string. */
 function readObject(reader: ByteReader, size: number, left: number): object {
   const made: Record<string, unknown> = {};
   const order: string[] = [];
@@ -318,7 +325,7 @@ function readObject(reader: ByteReader, size: number, left: number): object {
   return made;
 }
 
-/** The first key is an atom: a struct, unless a key turns up that is none. */
+/** Decodes a map whose first key is an atom. It falls back to a Map at the first key that is not an atom. */
 function readStruct(reader: ByteReader, size: number, left: number): object {
   const made = emptyStruct();
   const order: unknown[] = [];
@@ -334,13 +341,13 @@ function readStruct(reader: ByteReader, size: number, left: number): object {
   return made;
 }
 
-/** The property that stands for a key which is a string or an atom. */
+/** Returns the property name for a key that is a string or an atom. */
 function fieldName(key: unknown): string {
   if (isAtom(key)) return key.name;
   return key === null ? 'nil' : String(key);
 }
 
-/** What was read so far, in the order in which it came, and `key`, whose value comes next; then the others. */
+/** Moves the entries decoded so far to a Map in their original order, then decodes the value of `key` and the rest. */
 function continueAsMap(
   reader: ByteReader,
   size: number,
@@ -365,13 +372,16 @@ function readEntries(reader: ByteReader, size: number, left: number, builder: Ma
   return builder.finish();
 }
 
-/** `1` and `1.0` are two keys to the BEAM and one number here: when both are there, the float is kept as Float. */
+/**
+ * `1` and `1.0` are different keys in Erlang but the same number in JavaScript. If a map has both, the float key
+ * becomes a `Float`.
+ */
 class MapBuilder {
   readonly #reader: ByteReader;
   readonly #entries = new Map<unknown, unknown>();
   #wholeFloats: Set<number> | null = null;
   #hasObjects = false;
-  /** One of them may be the integer that a whole float would be taken for. */
+  /** Whether a bigint key is a safe integer, and so could collide with a whole-number float key. */
   #hasBigints = false;
 
   constructor(reader: ByteReader) {
@@ -427,10 +437,10 @@ class MapBuilder {
 /** @internal */
 const NOT_A_FORM: unique symbol = Symbol('not a form');
 
-/** Of an error that the engine makes, as if it were bytes. */
+/** The budget charged for an exception thrown by V8, expressed in bytes. */
 const THROWING_COST = 4096;
 
-/** `elements` is the whole tuple, `lastTag` what the last of them began with. */
+/** `elements` is the whole tuple, and `lastTag` is the wire tag of its last element. */
 function buildJsValue(
   reader: ByteReader,
   kind: string,
@@ -468,8 +478,9 @@ function isList(value: unknown): value is readonly unknown[] {
 }
 
 /**
- * On its way through an Erlang node bytes that happen to be UTF-8 have become a string. Only what came as a binary
- * counts: the text that another form has made would be gone through again, and grow by half, for each form around it.
+ * Returns the bytes of a binary. Bytes that are valid UTF-8 decode to a string after passing through an Erlang node, so
+ * strings are converted back. Strings produced by another `$js` form are rejected, because nested forms would otherwise
+ * convert the data again, and grow it by half, at each level.
  */
 function asBytes(value: unknown, tag: number | undefined): Uint8Array | null {
   if (tag !== Tag.BINARY && tag !== Tag.BIT_BINARY) return null;
@@ -488,14 +499,14 @@ function buildSet(reader: ByteReader, items: readonly unknown[]): unknown {
 }
 
 /**
- * One character of a pattern may cost the engine a third of a millisecond: more of them than a message needs stay what
- * they are on the wire.
+ * Compiling a pattern can take a third of a millisecond per character. Patterns that exceed the budget of a message
+ * therefore stay tuples.
  */
 function buildRegExp(reader: ByteReader, source: unknown, flags: unknown): unknown {
   if (typeof source !== 'string' || typeof flags !== 'string') return NOT_A_FORM;
   if (reader.skims) return Object.defineProperties(/(?!)/, { source: { value: source }, flags: { value: flags } });
   reader.patternsLeft -= source.length;
-  // there a property may stand for thousands of strings, which takes a hundred times as long
+  // With the `v` flag, a Unicode property can match thousands of strings and compiles a hundred times more slowly.
   if (reader.patternsLeft >= 0 && flags.includes('v')) reader.patternsLeft -= 500 * (source.split('\\p').length - 1);
   if (reader.patternsLeft < 0) return NOT_A_FORM;
   try {
@@ -518,7 +529,7 @@ function buildTypedArray(reader: ByteReader, kind: unknown, bytes: Uint8Array | 
   }
 }
 
-/** A map with keys that are strings. */
+/** Whether the value is a plain object, which is how a map with string keys decodes. */
 function isFields(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
@@ -572,16 +583,16 @@ function readExportFun(reader: ByteReader): ExportFun {
   return new ExportFun(module, fn, arity);
 }
 
-/** Levels of what a closure has captured. */
+/** The maximum nesting depth of the values that a closure has captured. */
 const FUN_DEPTH_MAX = 256;
 
 /**
- * A closure: kept as bytes, but looked through first, since a malformed one that we handed on would cost the
- * connection to whoever gets it. Size (of all, itself included), arity, 16 bytes of identity, index, number of free
- * variables, then terms: module, old index, old identity, pid, the variables.
+ * Reads a closure as opaque bytes. It is validated first, because forwarding a malformed closure would make the
+ * receiver close its connection. The layout is: size (including the size field), arity, a 16-byte hash, index, the
+ * number of free variables, and then the terms module, old index, old hash, pid and the variables.
  *
- * Who writes it cannot know what is in it. So what was read once is read wherever it is put: its levels are counted for
- * themselves, and from another thread it is not looked through again.
+ * The encoder cannot see inside a closure, so a closure that was accepted once must be accepted at any depth. It
+ * therefore has its own depth limit, and is not validated again when it comes from another thread.
  */
 function readFun(reader: ByteReader, left: number): Fun {
   const start = reader.position - 1;
@@ -598,7 +609,7 @@ function readFun(reader: ByteReader, left: number): Fun {
       reader.isInFun = false;
     }
   }
-  reader.spend(size); // once more for each fun around it
+  reader.spend(size); // The bytes are copied again for each enclosing fun.
   return new Fun(new Uint8Array(reader.bytes.subarray(start, end)));
 }
 
@@ -613,7 +624,9 @@ function lookThrough(reader: ByteReader, end: number, left: number): void {
   if (reader.position !== end) reader.fail('a fun is not as long as it says');
 }
 
-/** By its tag: a float may look the same here, and does not to who gets the fun next. */
+/**
+ * Checks the tag rather than the value. A float can decode to the same number, but the next receiver would reject it.
+ */
 function readInteger(reader: ByteReader, what: string): number {
   const tag = reader.u8();
   if (tag === Tag.SMALL_INTEGER) return reader.u8();
@@ -632,7 +645,7 @@ function readFloat(reader: ByteReader): number | Float {
   return finite(reader, floatBytes.getFloat64(0));
 }
 
-/** The old form: 31 characters, as `sprintf("%.20e")` writes them, padded with zero bytes. */
+/** Decodes the legacy float format: the output of `sprintf("%.20e")`, padded with zeros to 31 bytes. */
 function readFloatText(reader: ByteReader): number | Float {
   reader.need(31);
   const start = reader.position;
@@ -647,7 +660,7 @@ function finite(reader: ByteReader, value: number): number | Float {
   return reader.keepFloats && Number.isSafeInteger(value) && !Object.is(value, -0) ? new Float(value) : value;
 }
 
-/** A top digit of zero is our mark of a bigint in the range of safe integers. */
+/** A leading zero digit is how quorate marks a bigint that is within the range of safe integers. */
 function readBigint(reader: ByteReader, tag: number): number | bigint {
   const size = tag === Tag.SMALL_BIG ? reader.u8() : reader.u32();
   const sign = reader.u8();
@@ -681,7 +694,7 @@ function readDigits(reader: ByteReader, start: number, size: number): bigint {
 }
 
 const SLOTS = 4096;
-/** Longer names are rare and not worth keeping. */
+/** Longer names are too rare to be worth caching. */
 const CACHED_BYTES_MAX = 64;
 
 class CacheEntry<T> {
@@ -693,7 +706,7 @@ class CacheEntry<T> {
   }
 }
 
-/** The slot of `length` bytes at `start`. */
+/** Hashes `length` bytes at `start` to a cache slot. */
 function slotOf(source: Uint8Array, start: number, length: number): number {
   let hash = length;
   for (let i = start; i < start + length; i++) hash = (Math.imul(hash, 31) + (source[i] as number)) | 0;
@@ -701,8 +714,8 @@ function slotOf(source: Uint8Array, start: number, length: number): number {
 }
 
 /**
- * A direct-mapped cache from raw bytes to what they decode to: atoms, keys of maps. Every hit is verified byte by byte.
- * A newcomer replaces who has its place, so a flood of names costs speed and never memory.
+ * A direct-mapped cache from raw bytes to decoded atoms or map keys. Every hit is verified byte by byte. A new entry
+ * replaces the entry in its slot, so a flood of names costs time but no memory.
  */
 class ByteCache<T> {
   readonly #entries: (CacheEntry<T> | undefined)[] = new Array<CacheEntry<T> | undefined>(SLOTS).fill(undefined);
@@ -730,7 +743,7 @@ const CODE_NAMES: ReadonlyMap<AtomValue, Atom> = new Map(
 const cache = new ByteCache<AtomValue>();
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The atom whose tag was read. */
+/** Decodes an atom. The caller has already read its tag. */
 function readAtom(reader: ByteReader, tag: number): AtomValue {
   const length = tag === Tag.SMALL_ATOM_UTF8 || tag === Tag.SMALL_ATOM_LATIN1 ? reader.u8() : reader.u16();
   reader.need(length);
@@ -768,7 +781,10 @@ function intern(reader: ByteReader, name: string, length: number): AtomValue {
   return made.value;
 }
 
-/** An interned atom stays until the turn is over, and one turn may check the keys of a whole message. */
+/**
+ * Creates an atom without interning it. An interned atom cannot be collected before the end of the event loop turn, and
+ * one turn may validate all the keys of a large message.
+ */
 function skim(reader: ByteReader, name: string): AtomValue {
   const skimmed = (reader.skimmed ??= new Map<string, AtomValue>());
   if (!skimmed.has(name)) skimmed.set(name, isKnownAtom(name) ? atom(name) : new Atom(name));
@@ -776,8 +792,8 @@ function skim(reader: ByteReader, name: string): AtomValue {
 }
 
 /**
- * An atom that is not one of the four JavaScript values. `isOfCode`: a module or a function may be called so too, as is
- * `erl_syntax:nil/0`; that name is only handed on. @internal
+ * Decodes an atom that is used as a name. The four atoms that map to JavaScript values are rejected unless `isOfCode`
+ * is set, because a module or function may have such a name, as `erl_syntax:nil/0` does. @internal
  */
 function readName(reader: ByteReader, isOfCode = false): Atom {
   const at = reader.position;
@@ -794,15 +810,17 @@ function readName(reader: ByteReader, isOfCode = false): Atom {
 // A binary that is valid UTF-8 becomes a string. Other binaries, and bitstrings of whole bytes, become bytes.
 
 /**
- * Up to this many bytes a string is built by hand, which is quicker than a call into the runtime. A longer one would
- * stay a chain of its pieces, ten times as large.
+ * Strings of up to this many bytes are built in JavaScript, which is faster than a native call. V8 would store a longer
+ * concatenation as a rope, which takes ten times the memory.
  */
 const BY_HAND_MAX = 12;
-/** Up to this many it is decoded at once, and looked at closer only if a character may have been replaced. */
+/**
+ * Binaries of up to this many bytes are decoded first, and validated only if the result has a replacement character.
+ */
 const TRIED_MAX = 256;
 const REPLACEMENT = '\uFFFD';
 const KEY_BYTES_MAX = 32;
-/** What an array of bytes takes besides them, about. */
+/** The estimated memory overhead of a Uint8Array. */
 const BYTES_OBJECT_BYTES = 200;
 
 const keys = new ByteCache<string>();
@@ -815,7 +833,7 @@ function readBinary(reader: ByteReader): string | Uint8Array {
   return readUtf8(reader.bytes, start, length) ?? takeBytes(reader, start, length);
 }
 
-/** A binary as the key of a map: short ones come from a cache, already internalised. */
+/** Decodes a binary map key. Short keys come from a cache, so V8 has already internalized them. */
 function readKeyBinary(reader: ByteReader): string | Uint8Array {
   const length = reader.size();
   const start = reader.position;
@@ -831,7 +849,7 @@ function readKeyBinary(reader: ByteReader): string | Uint8Array {
   return text;
 }
 
-/** The text of these bytes, or null when they are not UTF-8. A byte-order mark is kept. */
+/** Decodes UTF-8, or returns null if the bytes are not valid UTF-8. A byte order mark is preserved. */
 function readUtf8(bytes: Uint8Array, start: number, length: number): string | null {
   if (length <= BY_HAND_MAX) {
     const text = readShortAscii(bytes, start, length);
@@ -845,7 +863,7 @@ function readUtf8(bytes: Uint8Array, start: number, length: number): string | nu
   return Buffer.prototype.utf8Slice.call(bytes, start, start + length);
 }
 
-/** Four characters at a time: the calls with fixed arguments are compiled to almost nothing. */
+/** Decodes four characters at a time, because V8 optimizes calls with a fixed number of arguments well. */
 function readShortAscii(bytes: Uint8Array, start: number, length: number): string | null {
   const end = start + length;
   let text = '';
@@ -871,7 +889,7 @@ function takeBytes(reader: ByteReader, start: number, length: number): Uint8Arra
   return copyToBuffer(reader.bytes.subarray(start, start + length));
 }
 
-/** The bitstring form: bytes when all bits count, as we send them. */
+/** Decodes a bitstring. One that consists of whole bytes becomes a byte array, which is how quorate sends bytes. */
 function readBits(reader: ByteReader): Uint8Array | BitString {
   const length = reader.u32();
   const bits = reader.u8();

@@ -42,9 +42,9 @@ const encodedUndefined = encodeAtom('undefined');
 const encodedNil = encodeAtom('nil');
 
 export class TermWriter extends ByteWriter {
-  /** Write one form for all values that are equal at a BEAM node, with maps in key order. @internal */
+  /** Whether values that are equal in Erlang get the same encoding, with maps sorted by key. @internal */
   readonly canonical: boolean;
-  /** Writes -0 as 0, and marks bytes although it is canonical. */
+  /** Writes -0 as 0, and keeps bytes distinct from strings even in canonical mode. */
   asKey = false;
 
   constructor(size?: number, canonical = false) {
@@ -55,7 +55,7 @@ export class TermWriter extends ByteWriter {
   /**
    * Writes a term, without a version byte. `root` names the value in the error's path.
    *
-   * @throws `not_sendable`; then `position` is where it was.
+   * @throws `not_sendable`. In that case `position` is unchanged.
    */
   term(value: unknown, root = 'message'): void {
     const start = this.position;
@@ -69,7 +69,7 @@ export class TermWriter extends ByteWriter {
     }
   }
 
-  /** A deep value without cycles. */
+  /** Writes a deeply nested value that `assertSendable` has found to be free of cycles. */
   #deepTerm(value: unknown, root: string, start: number): void {
     try {
       this.value(value, DEPTH_MAX);
@@ -83,7 +83,7 @@ export class TermWriter extends ByteWriter {
   value(value: unknown, left: number): void {
     switch (typeof value) {
       case 'number':
-        // adding a zero takes the sign from a zero
+        // Adding 0 turns -0 into 0.
         return writeNumber(this, this.asKey ? value + 0 : value);
       case 'string':
         return writeText(this, value);
@@ -162,7 +162,7 @@ function writeMapHeader(writer: ByteWriter, size: number): void {
   writer.position += 5;
 }
 
-/** The own enumerable string-keyed properties, as a map whose keys are binaries, or atoms for a struct. */
+/** Writes the own enumerable properties as a map. The keys are binaries, or atoms for a struct. */
 function writeFields(writer: TermWriter, value: object, left: number, asAtoms: boolean): void {
   if (left === 0) throw TOO_DEEP;
   const keys = Object.keys(value);
@@ -180,7 +180,7 @@ function writeFields(writer: TermWriter, value: object, left: number, asAtoms: b
   order?.sort();
 }
 
-/** Remembers where the pairs of a map were written, and puts them in the order of their keys' bytes. */
+/** Records where the entries of a map were written, and then sorts them by their encoded keys. */
 class PairOrder {
   readonly #writer: TermWriter;
   readonly #pairs: { start: number; keyEnd: number }[] = [];
@@ -193,12 +193,14 @@ class PairOrder {
     this.#pairs.push({ start: this.#writer.position, keyEnd: 0 });
   }
 
-  /** For elements of a set, which are all key, it need not be called. */
+  /** Not needed for a set, where the whole element is the key. */
   endKey(): void {
     (this.#pairs.at(-1) as { keyEnd: number }).keyEnd = this.#writer.position;
   }
 
-  /** In a key of the store it refuses keys that are written alike, as 1 and 1n are: they could not be read again. */
+  /**
+   * In `asKey` mode, entries with the same encoding (such as 1 and 1n) are refused, because they could not be decoded.
+   */
   sort(): void {
     if (this.#pairs.length < 2) return;
     const { buffer, position } = this.#writer;
@@ -222,7 +224,10 @@ interface Piece {
 
 const byKey = (a: Piece, b: Piece): number => Buffer.compare(a.key, b.key);
 
-/** In that order, from `at` on. The largest is moved in place: it may be nested, and moved again at each level. */
+/**
+ * Rewrites the pieces in the given order, starting at `at`. The largest piece is moved in place rather than copied,
+ * because a nested piece is moved again at each level.
+ */
 function arrange(buffer: Uint8Array, at: number, pieces: readonly Piece[]): void {
   const largest = pieces.reduce((a, b) => (b.end - b.start > a.end - a.start ? b : a));
   const copyOf = (some: readonly Piece[]): Uint8Array =>
@@ -238,7 +243,7 @@ export function writeAtom(writer: ByteWriter, atom: Atom): void {
   writer.bytes(Atom.encoded(atom, encodeAtom));
 }
 
-/** Names of struct fields, encoded. They are fixed by program text; a program that makes them up loses only speed. */
+/** A cache of encoded struct field names. They are normally literals, so the cache rarely fills up. */
 const fieldNames = new Map<string, Uint8Array>();
 const FIELD_NAMES_MAX = 4096;
 
@@ -314,7 +319,7 @@ function writeSmall(writer: ByteWriter, value: number): void {
   }
 }
 
-/** An integer of more than 32 bits. */
+/** Writes a safe integer that does not fit in 32 bits. */
 function writeSafeInteger(writer: ByteWriter, value: number): void {
   writer.reserve(10);
   const { buffer, position } = writer;
@@ -340,7 +345,7 @@ function writeFloat(writer: ByteWriter, value: number): void {
   writer.position = position + 9;
 }
 
-/** `plain`: as an integer that is not marked as a bigint. */
+/** With `plain`, the value is not marked as a bigint, so a safe integer decodes as a number. */
 export function writeBigint(writer: ByteWriter, value: bigint, plain: boolean): void {
   const isSafe = value <= Number.MAX_SAFE_INTEGER && value >= Number.MIN_SAFE_INTEGER;
   if (isSafe && plain) return writeNumber(writer, Number(value));
@@ -357,7 +362,7 @@ export function writeBigint(writer: ByteWriter, value: bigint, plain: boolean): 
   writer.bytes(digits);
 }
 
-/** The digits, least significant first, and `zeros` superfluous ones. */
+/** Returns the base-256 digits, least significant first, followed by `zeros` padding digits. */
 function littleEndian(magnitude: bigint, zeros: number): Uint8Array {
   if (magnitude === 0n) return new Uint8Array(zeros);
   const hex = magnitude.toString(16);
@@ -369,9 +374,9 @@ function littleEndian(magnitude: bigint, zeros: number): Uint8Array {
 // apart. A string that is not well-formed Unicode is written as UTF-16, because converting it to UTF-8 would make
 // different strings equal.
 
-/** Below this many characters copying by hand beats a call into the runtime. */
+/** Up to this many characters, a loop is faster than a native call. */
 const BY_HAND_MAX = 32;
-/** Above this many characters the encoded size is computed instead of guessed. */
+/** Above this many characters, the encoded size is computed rather than estimated. */
 const GUESS_MAX = 0x10000;
 
 type Utf8Write = (this: Uint8Array, text: string, offset: number, length: number) => number;
@@ -413,13 +418,13 @@ function writeUtf16(writer: ByteWriter, text: string): void {
   writeBytes(writer, Buffer.from(text, 'utf16le'), false);
 }
 
-/** `plain`: as a binary that is not marked as bytes. */
+/** With `plain`, the bytes are written as an ordinary binary, which decodes as a string if it is valid UTF-8. */
 function writeBytes(writer: ByteWriter, bytes: Uint8Array, plain: boolean): void {
   writer.reserve(6);
   writer.buffer[writer.position] = plain ? Tag.BINARY : Tag.BIT_BINARY;
   writer.putU32(writer.position + 1, bytes.length);
   writer.position += 5;
-  // An empty bitstring must not claim bits: it would cost the connection.
+  // An empty bitstring must declare 0 bits, or the receiver closes the connection.
   if (!plain) writer.u8(bytes.length === 0 ? 0 : 8);
   writer.bytes(bytes);
 }
@@ -443,7 +448,7 @@ type JsKind = (typeof JS_KINDS)[number];
 
 const heads: ReadonlyMap<JsKind, Uint8Array> = new Map(JS_KINDS.map((kind) => [kind, encodeHead(kind)]));
 
-/** The head of such a tuple, `size` elements in all: the first two are written, the caller writes the others. */
+/** Starts a `{'$js', Kind, ...}` tuple of `size` elements. The caller writes all elements after the first two. */
 function writeTagged(writer: ByteWriter, kind: JsKind, size: number): void {
   writer.reserve(2);
   writer.u8(Tag.SMALL_TUPLE);
@@ -457,7 +462,7 @@ function encodeHead(kind: JsKind): Uint8Array {
   return new Uint8Array([Tag.SMALL_ATOM_UTF8, mark.length, ...mark, Tag.SMALL_ATOM_UTF8, name.length, ...name]);
 }
 
-/** Ports of OTP have the short form as long as their number fits it. */
+/** OTP uses the short encoding for port ids up to this value. */
 const SHORT_PORT_MAX = 0x0fff_ffffn;
 
 function writeKind(writer: TermWriter, value: object, left: number): void {
@@ -494,7 +499,7 @@ function writeKind(writer: TermWriter, value: object, left: number): void {
 
 function writeOpaque(writer: TermWriter, value: object): void {
   switch (kindOf(value)) {
-    // clones, as lodash makes them
+    // Clones of atoms, such as lodash creates, fail `isAtom` and arrive here.
     case 'atom':
       return writeAtom(writer, value as Atom);
     case 'pid':
@@ -526,7 +531,7 @@ function writeMap(writer: TermWriter, map: ReadonlyMap<unknown, unknown>, left: 
     writer.value(item, left - 1);
   }
   order?.sort();
-  // Last, because now the keys are known to be free of cycles.
+  // This check comes last because it requires keys that are free of cycles.
   if (hasEqualKeys(map)) throw REFUSED;
 }
 
@@ -544,7 +549,7 @@ function writeSet(writer: TermWriter, set: ReadonlySet<unknown>, left: number): 
   writer.u8(Tag.NIL);
 }
 
-/** Its own fields are there only when it has some, as a map and seventh element. */
+/** An error's own fields, if it has any, are written as a map in a seventh element. */
 function writeError(writer: TermWriter, error: Error, left: number): void {
   if (left === 0) throw TOO_DEEP;
   const { name, message, stack, cause, own } = errorFields(error);
@@ -572,7 +577,7 @@ function writeImproperList(writer: TermWriter, list: ImproperList, left: number)
   writer.value(list.tail, left - 1);
 }
 
-/** A function, or a value with one in it, goes as `undefined`: it is of use on its own thread only. */
+/** A value that is or contains a function is written as `undefined`, because functions cannot leave their thread. */
 function writeNodeLocal(writer: TermWriter, local: NodeLocal, left: number): void {
   if (left === 0) throw TOO_DEEP;
   writeTagged(writer, 'local', 3);

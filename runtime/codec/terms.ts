@@ -1,4 +1,12 @@
-/** Whole terms with the version byte, as `term_to_binary` makes and `binary_to_term` takes them. */
+/**
+ * Encodes and decodes complete terms in Erlang's external term format, like `term_to_binary` and `binary_to_term`.
+ *
+ * Invariants of this directory:
+ *
+ * - Input is untrusted. Decoding uses bounded memory, depth and atoms, and fails only with a `WireError`.
+ * - A term that was decoded can be encoded again.
+ * - The encoder refuses the same values as a send within one thread (term/copy.ts).
+ */
 import { inflateSync } from 'node:zlib';
 import { WireError } from '../errors.ts';
 import { readLatin1, writeLatin1 } from './latin1.ts';
@@ -8,11 +16,11 @@ import { TermReader } from './term-reader.ts';
 import { OWN_ATOMS } from './atom-budget.ts';
 import { TermWriter } from './term-writer.ts';
 
-/** A compressed term larger than this, when inflated, is refused: a small input must not cost much memory. */
+/** The maximum inflated size of a compressed term. It keeps a small input from allocating a lot of memory. */
 export const INFLATED_BYTES_MAX: number = 64 * 1024 * 1024;
 
 /**
- * A term as bytes of its own.
+ * Encodes a term, with the version byte, into a new buffer.
  *
  * @throws `not_sendable`
  */
@@ -33,14 +41,14 @@ let writing: TermWriter | null = null;
 let reading: Buffer = Buffer.allocUnsafeSlow(4096);
 
 /**
- * A term, without the version byte, as a string with one character (U+0000 to U+00FF) per byte. So it lies in memory as
- * compactly as bytes, nobody can change it, and the garbage collector has one thing to look at.
+ * Encodes a term, without the version byte, as a string with one character (U+0000 to U+00FF) per byte. Such a string
+ * is as compact as bytes, is immutable, and is a single object for the garbage collector.
  *
- * @throws `not_sendable`; `TOO_LARGE` at about `bytesMax`
+ * @throws `not_sendable`, or `TOO_LARGE` if the encoding exceeds roughly `bytesMax`.
  */
 export function termToText(value: unknown, root = 'term', bytesMax: number = Infinity): string {
   const writer = writing ?? new TermWriter(512);
-  writing = null; // a getter in the value may come here again
+  writing = null; // A getter in the value may call this function again.
   writer.position = 0;
   writer.bytesMax = bytesMax;
   writer.term(value, root);
@@ -50,7 +58,7 @@ export function termToText(value: unknown, root = 'term', bytesMax: number = Inf
 }
 
 /**
- * The term that `termToText` made the text of.
+ * Decodes the result of `termToText`.
  *
  * @throws `bad_frame` (WireError)
  */
@@ -65,7 +73,7 @@ export function textToTerm(text: string): unknown {
   return value;
 }
 
-/** Whether a reader of that text would leave some of its regular expressions as they are on the wire. */
+/** Whether the encoded term exceeds the budget for regular expressions, so that some would decode as tuples. */
 export function hasTooManyPatterns(text: string): boolean {
   if (!text.includes('regexp')) return false;
   const reader = new TermReader(Buffer.from(text, 'latin1'));
@@ -74,7 +82,7 @@ export function hasTooManyPatterns(text: string): boolean {
 }
 
 /**
- * The term that the bytes are, exactly. Takes the compressed form too.
+ * Decodes one term, which may be compressed. Trailing bytes are an error.
  *
  * @throws `bad_frame` (WireError)
  */
@@ -93,7 +101,7 @@ function decodeWhole(bytes: Uint8Array, start: number, options: DecodeOptions | 
   return value;
 }
 
-/** `131, 80, Size:32, zlib data` */
+/** The layout of a compressed term is `131, 80, Size:32, zlib data`. */
 function inflate(bytes: Uint8Array): Uint8Array {
   if (bytes.length < 6) throw new WireError('a compressed term is truncated', bytes.length);
   const size = new DataView(bytes.buffer, bytes.byteOffset).getUint32(2);

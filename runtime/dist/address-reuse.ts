@@ -8,7 +8,7 @@ import { hasCode } from '../errors.ts';
 const PATIENCE_MS = 5_000;
 const AGAIN_MS = 100;
 
-/** Makes the attempt until it gives something that is not `isTaken`, or for some seconds; gives what it gave last. */
+/** Repeats `attempt` while its result `isTaken`, for up to 5 seconds. Returns the last result. */
 export async function outliveFormer<T>(
   env: Env,
   attempt: () => Promise<T>,
@@ -22,7 +22,7 @@ export async function outliveFormer<T>(
   }
 }
 
-/** As the function itself, which may reject with `port_in_use`: that is tried again too. */
+/** Calls `listen`, and retries for up to 5 seconds while it rejects with `port_in_use`. */
 export async function listenAfterFormer<T>(env: Env, listen: () => Promise<T>): Promise<T> {
   const attempt = (): Promise<{ listener: T } | { error: unknown }> =>
     listen().then(

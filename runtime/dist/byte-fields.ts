@@ -1,6 +1,6 @@
 /**
- * Reading and writing the fixed fields of EPMD and handshake messages. A `ByteFields` read past the end gives no error
- * at once: `ok` turns false and stays so, and the reader asks once at the end. The lengths are the other side's claims.
+ * Reads and writes the fixed-size fields of EPMD and handshake messages. Lengths come from the peer and are untrusted.
+ * Reading past the end does not throw. It sets `ok` to false, which the caller checks once at the end.
  */
 
 export class ByteFields {
@@ -38,7 +38,7 @@ export class ByteFields {
   }
 
   text(size: number): string {
-    // Not a TextDecoder: its latin1 is Windows-1252, which has other characters from 0x80 to 0x9f.
+    // TextDecoder would be wrong here: its "latin1" is Windows-1252, which differs from 0x80 to 0x9f.
     const { buffer, byteOffset, length } = this.bytes(size);
     return Buffer.from(buffer, byteOffset, length).toString('latin1');
   }
@@ -54,10 +54,10 @@ export class ByteFields {
   }
 }
 
-/** What the parts are made of: `[value, bytes]` is an unsigned big-endian integer; a string is its Latin-1 bytes. */
+/** `[value, bytes]` is encoded as an unsigned big-endian integer, and a string is encoded as Latin-1. */
 export type BytePart = readonly [value: number | bigint, bytes: 1 | 2 | 4 | 8] | string | Uint8Array;
 
-/** The parts one after the other. */
+/** Encodes and concatenates the parts. */
 export function joinBytes(...parts: readonly BytePart[]): Uint8Array {
   const joined = new Uint8Array(parts.reduce<number>((size, part) => size + partSize(part), 0));
   let position = 0;
@@ -70,12 +70,12 @@ export function joinBytes(...parts: readonly BytePart[]): Uint8Array {
   return joined;
 }
 
-/** `bytes` behind their length in two bytes: how EPMD requests and handshake messages are framed. */
+/** Adds the two-byte length prefix of an EPMD request. */
 export function withLength16(bytes: Uint8Array): Uint8Array {
   return withLength(bytes, 2);
 }
 
-/** `bytes` behind their length. */
+/** Adds a big-endian length prefix. */
 export function withLength(bytes: Uint8Array, lengthBytes: 2 | 4): Uint8Array {
   return joinBytes([bytes.length, lengthBytes], bytes);
 }

@@ -28,7 +28,7 @@ export class Established implements SocketUser {
   readonly outbox: Outbox;
   readonly #inbox: Inbox;
   readonly #life: PeerLife;
-  /** For how long the peer may be silent. */
+  /** How long the peer may be silent before the connection is closed. */
   readonly silenceMs: number;
 
   constructor(
@@ -73,7 +73,7 @@ export class Established implements SocketUser {
     if (frame.length > 0) this.#inbox.take(frame);
   }
 
-  /** Its sender is on another thread, and cannot be thrown at. */
+  /** An error closes the connection instead of being thrown, because the sender is on another thread. */
   sendEncoded(control: Uint8Array, payload: Uint8Array | null): boolean {
     try {
       return this.outbox.sendEncoded(control, payload);
@@ -87,7 +87,10 @@ export class Established implements SocketUser {
     this.outbox.onDrain();
   }
 
-  /** A look at the peer: ticks when we were quiet, and says when the peer is gone. */
+  /**
+   * The periodic liveness check. It sends a tick if this side has been idle, and returns `silent` if the peer timed
+   * out.
+   */
   check(nowMs: number, intervalMs: number): PeerVerdict {
     const verdict = checkPeer(this.#life, nowMs, intervalMs, this.socket.receivedBytes, this.outbox.sentBytes);
     if (verdict === 'tick') this.outbox.tick();

@@ -1,20 +1,21 @@
 /**
- * The cookie's proofs in a handshake.
+ * The digests with which nodes prove in the handshake that they know the cookie.
  *
- * The one that OTP knows is the MD5 of the cookie followed by the challenge in decimal. It names neither side: who is
- * dialled under a name that nobody holds may pass on the challenge of a third node as its own, and gets the proof that
- * lets it in there. So nodes of ours prove more to each other: a MAC under the cookie over both names, both challenges,
- * both hellos and the role, which is of no use to anybody else. Nor a second time: a challenge has 32 bits, and comes
- * again for who asks often enough, so each hello ends in a nonce.
+ * OTP's digest is the MD5 of the cookie followed by the challenge in decimal. It does not identify either side, which
+ * allows a relay attack: an attacker registers an unused name, presents a third node's challenge to a node that dials
+ * it, and uses the response to log in to the third node.
  *
- * Both keep apart what should not meet, and keep out whoever has not got the cookie. Who stands between two nodes and
- * passes everything on can still take over what follows the handshake: against that only TLS helps.
+ * Between quorate nodes, the digest is therefore an HMAC, keyed with the cookie, over the role and both sides' names,
+ * challenges and hellos. A challenge has only 32 bits and eventually repeats, so each hello also contains a nonce.
+ *
+ * Both digests keep out peers that do not know the cookie. Neither stops a man in the middle from taking over the
+ * connection after the handshake. Only TLS does.
  */
 import { createHash, createHmac } from 'node:crypto';
 
 export const DIGEST_BYTES = 16;
 
-/** 16 bytes. The cookie is taken as UTF-8, which for the ASCII cookies of OTP is the same. */
+/** Returns OTP's 16-byte digest. The cookie is encoded as UTF-8, which matches OTP for ASCII cookies. */
 export function challengeDigest(cookie: string, challenge: number): Uint8Array {
   return new Uint8Array(createHash('md5').update(`${cookie}${challenge}`, 'utf8').digest());
 }
@@ -28,7 +29,7 @@ export interface Exchange {
   readonly acceptorHello: Uint8Array;
 }
 
-/** 16 bytes: what the side with that role proves to the other in this one handshake. */
+/** Returns the 16-byte digest between quorate nodes. It is valid only for this role and this handshake. */
 export function boundDigest(cookie: string, role: 'dialler' | 'acceptor', exchange: Exchange): Uint8Array {
   const { dialler, acceptor, diallerChallenge, acceptorChallenge } = exchange;
   const hellos = [exchange.diallerHello, exchange.acceptorHello].map((hello) => Buffer.from(hello).toString('hex'));
@@ -40,14 +41,18 @@ export function boundDigest(cookie: string, role: 'dialler' | 'acceptor', exchan
 const OWN_HALF = 0x9a7e;
 
 /**
- * What nodes of ours ask OTP's proof for begins with these 16 bits, and they never give it for such a challenge. So no
- * proof of theirs opens one of them. The price: one in 65,536 attempts to dial an Erlang node fails.
+ * Returns a challenge for a peer that uses OTP's digest. All such challenges start with the same 16 bits, and a dialing
+ * quorate node never answers a challenge with that prefix. The response of one quorate node therefore cannot be relayed
+ * to another. As a side effect, one in 65,536 attempts to dial an Erlang node fails.
  */
 export function asOwnChallenge(challenge: number): number {
   return OWN_HALF * 2 ** 16 + (challenge % 2 ** 16);
 }
 
-/** Would OTP's proof for it open a node of ours? Also one whose cookie lacks the digits in which this one ends. */
+/**
+ * Whether OTP's digest for this challenge could log in to a quorate node. The digest covers the concatenation of cookie
+ * and challenge, so this includes nodes whose cookie lacks the trailing digits of this cookie.
+ */
 export function opensOurKind(cookie: string, challenge: number): boolean {
   const last = Number(`${cookie}${challenge}`.slice(-String(asOwnChallenge(0)).length));
   return last === asOwnChallenge(last);

@@ -1,6 +1,4 @@
-/**
- * What the distribution offers to the node above it, and what it needs from it.
- */
+/** The interface between a node and its distribution, which is Erlang's term for the networking between nodes. */
 import type { AtomBudget } from '../codec/atom-budget.ts';
 import type { PendingSignal } from '../codec/control.ts';
 import type { Env } from '../env.ts';
@@ -18,13 +16,11 @@ export interface PeerInfo {
   readonly flags: bigint;
   /** True unless both sides are visible. */
   readonly hidden: boolean;
-  /** Grows, never reused: tells connections to the same node apart. */
+  /** Distinguishes connections to the same node. Ids increase and are never reused. */
   readonly connectionId: number;
-  /** What the peer sent behind its name; empty from an OTP node. */
+  /** The bytes that followed the peer's name in the handshake. Empty for an Erlang node. */
   readonly hello: Uint8Array;
-  /**
-   * Who pays for the new atoms that come over this connection. Whoever decodes a payload of it on this thread uses it.
-   */
+  /** The budget for new atoms in the payloads of this connection that are decoded on this thread. */
   readonly atoms: AtomBudget;
 }
 
@@ -32,49 +28,52 @@ export interface DistributionOptions {
   /** `name@host`, ASCII. */
   readonly name: Atom;
   readonly cookie: string;
-  /** To begin with; it is changed. */
+  /** The initial cookies and reserved names. The distribution modifies this object. */
   readonly admission?: Admission;
-  /** Default: what the directory gives, else a random one. */
+  /** Default: the creation that the node directory assigns, or else a random number. */
   readonly creation?: number;
   /** Default true. */
   readonly hidden?: boolean;
-  /** Where to listen; port 0 takes any free one. */
+  /** The address to listen on. Port 0 picks a free port. */
   readonly listen: { readonly host: string; readonly port: number };
   readonly directory: NodeDirectory;
-  /** A node of Erlang that is silent that long is given up. All nodes must have the same. Default 60 000. */
+  /** How long an Erlang peer may be silent before it is disconnected. All nodes must agree on it. Default 60,000. */
   readonly netTicktimeMs?: number;
-  /** For how long this node may be silent before nodes of our kind give it up: they are told. Default the same. */
+  /**
+   * How long this node may be silent before quorate peers disconnect it. It is sent in the handshake. Defaults to
+   * `netTicktimeMs`.
+   */
   readonly silenceMs?: number;
   readonly env: Env;
   /** Default TCP. */
   readonly transport?: Transport;
-  /** Largest frame, and largest reassembled message, that is accepted. Default 128 MiB. */
+  /** The maximum size of an incoming frame or reassembled message. Default 128 MiB. */
   readonly frameBytesMax?: number;
-  /** `send` answers false when more than this waits for a node. Default 1 MiB. */
+  /** `send` returns false when more than this many bytes are queued for a node. Default 1 MiB. */
   readonly highWaterBytes?: number;
   /**
-   * When more than this waits for a node, its connection, or the attempt to make one, is ended (`overload`). Default
-   * 512 MiB.
+   * When more than this many bytes are queued for a node, the connection or connection attempt ends with `overload`.
+   * Default 512 MiB.
    */
   readonly backlogBytesMax?: number;
   /**
-   * New atoms that a connection may make one thread hold; one more ends it. Unused ones count until a full garbage
-   * collection has found them. Default 250,000.
+   * The number of new atoms that a connection may create on one thread before it is closed. Unused atoms count until
+   * the next full garbage collection. Default 250,000.
    */
   readonly atomsMax?: number;
-  /** Handshakes from outside at a time; the oldest is dropped for the next one. Default 64. */
+  /** The maximum number of concurrent incoming handshakes. Beyond it, the oldest is dropped. Default 64. */
   readonly handshakesMax?: number;
   /**
-   * A signal arrived. `payload` is the encoded term that the signal's `pending.payload` field names, without a version
-   * byte; it may be a view of a larger buffer. Throwing an error with code `bad_frame` ends this connection.
+   * Called for each incoming signal. `payload` is the encoded term for the field that `pending.payload` names. It has
+   * no version byte and may be a view of a larger buffer. Throwing a `bad_frame` error closes the connection.
    */
   onSignal(peer: PeerInfo, pending: PendingSignal, payload: Uint8Array | null): void;
   onUp(peer: PeerInfo): void;
-  /** Exactly once per `onUp`, always before the next `onUp` of that node. */
+  /** Called exactly once per `onUp`, and always before the next `onUp` for that node. */
   onDown(peer: PeerInfo, reason: string): void;
-  /** A connection could not be made; everything queued for the node is lost. */
+  /** Called when a connection attempt fails. All signals queued for the node are lost. */
   onUnreachable(node: Atom, reason: string): void;
-  /** A connection ended for a reason that somebody should read, such as `bad_cookie`. */
+  /** Called when a connection ends for a reason that should be logged, such as `bad_cookie`. */
   onError?(error: QuorateError): void;
 }
 
@@ -82,38 +81,40 @@ export interface Distribution {
   readonly creation: number;
   readonly port: number;
   /**
-   * Sends a signal, connecting first when needed: signals sent meanwhile go out in order. False: over the high-water
-   * mark, await `drained` before sending more. The signal is taken in any case.
+   * Sends a signal, and connects first if necessary. Signals are sent in order. Returns false if the queue is over the
+   * high-water mark. The signal is still accepted, but the caller should await `drained` before it sends more.
    *
-   * @throws `not_sendable` for a payload that cannot travel; nothing was sent then.
+   * @throws `not_sendable` if the payload cannot be encoded. In that case nothing is sent.
    */
   send(node: Atom, signal: Signal): boolean;
-  /** The same for a signal that is encoded already; control tuple and payload without a version byte. */
+  /** Like `send`, for a control tuple and payload that are already encoded, without version bytes. */
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
-  /** What was sent to a node goes to its socket now, and not at the end of the turn. */
+  /** Writes the signals buffered for a node to its socket now, rather than at the end of the event loop turn. */
   hurry(node: Atom): void;
-  /** Whether a node is over its high-water mark now. */
+  /** Whether the queue for a node is over the high-water mark. */
   isBusy(node: Atom): boolean;
-  /** Resolves when sending may go on, or there is no connection to wait for. */
+  /** Resolves when sending may continue, or when there is no connection to wait for. */
   drained(node: Atom): Promise<void>;
-  /** True when connected, now or after dialling; false when that failed (`onUnreachable` said why). Never rejects. */
-  connect(node: Atom): Promise<boolean>;
-  /** Ends the connection to a node after sending what waits, which it has a second to read; false if there is none. */
-  disconnect(node: Atom): boolean;
-  /** Ends a connection because of what came over it, as `bad_frame` in the distribution itself would. */
-  refuse(connectionId: number, detail: string): void;
-  /** The cookie for handshakes with that node, either way; null: the common one. */
-  setCookie(node: Atom, cookie: string | null): void;
   /**
-   * From now on only nodes of our kind may use these names, and no others are reserved. Who uses one without proof is
-   * disconnected.
+   * Resolves to true once connected, or to false if dialing fails. `onUnreachable` gets the reason. It never rejects.
    */
+  connect(node: Atom): Promise<boolean>;
+  /**
+   * Sends the queued signals and closes the connection, giving the peer one second to read. Returns false if the node
+   * is not connected.
+   */
+  disconnect(node: Atom): boolean;
+  /** Closes a connection with `bad_frame`, for invalid input that was detected outside the distribution. */
+  refuse(connectionId: number, detail: string): void;
+  /** Sets the cookie for incoming and outgoing handshakes with one node. Null restores the default cookie. */
+  setCookie(node: Atom, cookie: string | null): void;
+  /** Replaces the set of names that only quorate nodes may use, and disconnects other peers that use one of them. */
   reserve(names: readonly Atom[]): void;
   peers(): readonly PeerInfo[];
-  /** What waits to be sent, by connected node. */
+  /** The number of unsent bytes for each connected node. */
   queuedBytes(): Readonly<Record<string, number>>;
-  /** Nodes to which or from which a connection is being made. */
+  /** The nodes with an incoming or outgoing connection attempt in progress. */
   connecting(): readonly Atom[];
-  /** Ends everything: `onDown` for every peer, the name is free, the port too. */
+  /** Closes all connections, calls `onDown` for every peer, and releases the name and the port. */
   stop(): Promise<void>;
 }

@@ -50,10 +50,10 @@ const MIB = 1_048_576;
 const STOP_PATIENCE_MS = 2_500;
 
 /**
- * Starts the distribution: listens, then registers the name.
+ * Starts listening, and then registers the node's name.
  *
- * @throws `badarg` for a name or cookie that cannot be; `port_in_use`, `port_forbidden`, `bad_address` or
- * `listen_failed` when it cannot listen; `name_taken`, `system_limit` or `epmd_unreachable` from the directory.
+ * @throws `badarg` for an invalid name or cookie. `port_in_use`, `port_forbidden`, `bad_address` or `listen_failed` if
+ * listening fails. `name_taken`, `system_limit` or `epmd_unreachable` if the registration fails.
  */
 export async function startDistribution(options: DistributionOptions): Promise<Distribution> {
   assertNodeName(options.name.name);
@@ -90,11 +90,11 @@ class DistributionShell implements Distribution, SocketOwner {
   readonly #registration: Registration;
   readonly #admission: Admission;
   readonly #nodeSet: NodeSet;
-  /** All sockets that the set of nodes may speak of. */
+  /** The sockets that the node set may refer to, by id. */
   readonly #sockets = new Map<number, NodeSocket>();
-  /** Those whose connection is not closed yet. */
+  /** The sockets whose underlying connection has not closed yet. */
   readonly #open = new Set<NodeSocket>();
-  /** Accepted sockets that have not proved themselves, oldest first. */
+  /** Accepted sockets that have not authenticated yet, oldest first. */
   readonly #handshakes = new Set<NodeSocket>();
   readonly #unanswered = new Unanswered();
   readonly #twins = new Twins();
@@ -225,7 +225,7 @@ class DistributionShell implements Distribution, SocketOwner {
     await closed;
   }
 
-  /** A connection from outside. */
+  /** Handles an incoming connection. */
   accept(connection: Connection): ConnectionEvents {
     if (this.#stopped) {
       connection.destroy();
@@ -356,7 +356,7 @@ class DistributionShell implements Distribution, SocketOwner {
     const route = this.#routes.get(nameAtom(node));
     const established = route?.established;
     if (route === undefined || established?.info.connectionId !== id) return;
-    // What was sent before a disconnect still goes out; on a broken connection this does nothing.
+    // Signals queued before a disconnect are still sent. On a broken connection this does nothing.
     established.outbox.end();
     route.close();
     this.#options.onDown(established.info, reason);
@@ -383,7 +383,10 @@ class DistributionShell implements Distribution, SocketOwner {
     socket.drop();
   }
 
-  /** Of those that are silent, when they are the most: a node that is far away takes a while, but speaks at once. */
+  /**
+   * If most pending handshakes have sent no name, one of those is dropped. A real node may be slow to finish the
+   * handshake, but it sends its name immediately.
+   */
   #dropOldestHandshake(): void {
     const silent = [...this.#handshakes].filter(({ node }) => node === null);
     const [oldest] = 2 * silent.length > this.#handshakes.size ? silent : this.#handshakes;
@@ -422,7 +425,7 @@ class Rounds {
     this.#look = look;
   }
 
-  /** Somebody owes, or is owed, a sign of life within that time. */
+  /** Shortens the check interval, if necessary, to suit this silence timeout. */
   within(silenceMs: number): void {
     const intervalMs = checkIntervalMs(silenceMs);
     if (intervalMs >= this.#intervalMs) return;
@@ -458,9 +461,10 @@ class Unanswered {
   #sinceMs = -Infinity;
   #count = 0;
 
-  /** A socket ended without an error. Gives one when that makes too many, once in a period. */
+  /** Records a socket that ended without an error. Returns an error, at most once per period, if there are too many. */
   onEnded({ dialled, proved, node, connection }: NodeSocket, reason: string, nowMs: number): QuorateError | null {
-    // who says nothing and leaves is a probe of health; who stays takes the room of others
+    // A client that disconnects without sending a name is a health check. It counts only if it stayed until it was
+    // evicted.
     if (dialled || proved || (node === null && reason !== 'too_many_handshakes')) return null;
     if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
     if (++this.#count !== USUAL_MAX) return null;
@@ -470,16 +474,19 @@ class Unanswered {
 
 const OUSTED_MAX = 1000;
 
-/** 0 to 3 mean something to old nodes. */
+/** Creations 0 to 3 are avoided because they have a special meaning to old Erlang nodes. */
 function randomCreation(env: Env): number {
   return Math.max(4, new ByteFields(env.randomBytes(4)).u32());
 }
 
-/** A node that is started anew takes the connection of its former life. If that takes it back, both are alive. */
+/**
+ * Detects two live nodes with the same name. A restarted node replaces the connection of its previous incarnation. If
+ * the replaced incarnation connects again, both are alive.
+ */
 class Twins {
   readonly #ousted: Set<string> = new Set();
 
-  /** `standing` is the connection that this name has so far. */
+  /** `current` is the existing connection for that name, if there is one. */
   onProved(coming: Established, standing: Established | null): QuorateError | null {
     if (standing === null || standing.info.creation === coming.info.creation) return null;
     const node = coming.info.node.name;

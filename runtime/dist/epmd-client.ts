@@ -1,6 +1,6 @@
 /**
- * Asking an EPMD: register, look up, list. One connection per question; a registration keeps its connection.
- * Every question ends within `EPMD_TIMEOUT_MS`.
+ * A client for EPMD, the Erlang Port Mapper Daemon, which maps the node names of a host to ports. Each request uses its
+ * own connection and times out after `EPMD_TIMEOUT_MS`. A registration keeps its connection open.
  */
 import { runtimeError, type QuorateError } from '../errors.ts';
 import {
@@ -16,21 +16,21 @@ import type { Address, Connection, Transport } from '../transport/transport.ts';
 import { setPatience, type Env } from '../env.ts';
 
 export const EPMD_TIMEOUT_MS = 3_000;
-/** Longer answers (a list of thousands of nodes) are cut here. */
+/** The connection is closed if a reply exceeds this size. */
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface EpmdAsk {
   readonly transport: Transport;
   readonly env: Env;
-  /** Where the EPMD is. */
+  /** The address of the EPMD. */
   readonly address: Address;
 }
 
-/** A registration that holds as long as its connection. */
+/** A registration, which lasts as long as its connection. */
 export interface EpmdRegistered {
   readonly kind: 'registered';
   readonly creation: number;
-  /** Called once when EPMD goes away, not after `close`. */
+  /** Called once if the connection to EPMD is lost. It is not called after `close`. */
   onLost: () => void;
   close(): void;
 }
@@ -38,7 +38,7 @@ export interface EpmdRegistered {
 export type EpmdRegisterResult =
   EpmdRegistered | { readonly kind: 'taken' } | { readonly kind: 'unreachable'; readonly reason: string };
 
-/** Registers a name. What goes wrong is a result, not an error: the caller decides whether to try again. */
+/** Registers a name. Failures are returned rather than thrown, so that the caller can decide whether to retry. */
 export function askRegister(ask: EpmdAsk, name: string, port: number, hidden: boolean): Promise<EpmdRegisterResult> {
   const { promise, resolve } = defer<EpmdRegisterResult>();
   let answer: Uint8Array = new Uint8Array(0);
@@ -76,19 +76,19 @@ export function askRegister(ask: EpmdAsk, name: string, port: number, hidden: bo
   return promise;
 }
 
-/** The registration of a name, or null when EPMD does not know it. @throws `epmd_unreachable` */
+/** Looks up a name. Resolves to null if it is not registered. @throws `epmd_unreachable` */
 export async function askPort(ask: EpmdAsk, name: string): Promise<EpmdRegistration | null> {
   const parsed = parsePortAnswer(await askOnce(ask, { kind: 'port', name }));
   if (parsed === undefined) throw unreachableError(ask.address, 'bad_answer');
   return parsed;
 }
 
-/** All names that EPMD knows. @throws `epmd_unreachable` */
+/** Lists all registered names. @throws `epmd_unreachable` */
 export async function askNames(ask: EpmdAsk): Promise<readonly EpmdName[]> {
   return parseNamesAnswer(await askOnce(ask, { kind: 'names' }));
 }
 
-/** Somebody has the port, and gives no answer. */
+/** Whether the failure means that something listens on the port but does not reply properly. */
 export function isHeldUp(reason: string): boolean {
   return ['timeout', 'reset', 'closed', 'bad_answer'].includes(reason);
 }
@@ -97,7 +97,7 @@ export function unreachableError({ host, port }: Address, reason: string): Quora
   return runtimeError(isHeldUp(reason) ? 'epmd_unresponsive' : 'epmd_not_running', { host, port, reason });
 }
 
-/** Sends a request and gives the bytes that came until EPMD closed. @throws `epmd_unreachable` */
+/** Sends a request and returns all bytes received until EPMD closes the connection. @throws `epmd_unreachable` */
 export function askOnce(ask: EpmdAsk, request: EpmdRequest): Promise<Uint8Array> {
   const { promise, resolve, reject } = defer<Uint8Array>();
   const parts: Uint8Array[] = [];

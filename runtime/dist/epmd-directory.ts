@@ -1,9 +1,10 @@
 /**
- * The directory that is EPMD. Registering asks the EPMD of this machine, and serves one itself when none runs there.
+ * The `NodeDirectory` that uses EPMD. A node registers with the EPMD of its machine, and starts an embedded EPMD if
+ * none is running. A lookup asks the EPMD on the host that follows the `@` in the target's name.
  *
- * When the EPMD goes away (it may have been another node of ours that served it), the name is registered again: at
- * once, then every two seconds as OTP does. Whoever comes first serves. The creation that the node got first stays its
- * own. A lookup asks the EPMD of the node's own host, which is the part of its name behind `@`.
+ * The EPMD may be embedded in another node that stops. The name is then registered again almost immediately, and after
+ * that every two seconds, as OTP does. The first node to bind the port becomes the new EPMD. A node keeps the creation
+ * from its first registration.
  */
 import { reportOnNode } from '../channels.ts';
 import { QuorateError, runtimeError } from '../errors.ts';
@@ -18,26 +19,26 @@ import { UNKNOWN_NODE, type NodeDirectory, type Registration } from './node-dire
 import type { Env, TimerHandle } from '../env.ts';
 import type { Transport } from '../transport/transport.ts';
 
-/** How often a lost registration is tried again. */
+/** The retry interval for a lost registration. */
 const REGISTER_AGAIN_MS = 2_000;
 
 export interface EpmdDirectoryOptions {
   readonly transport: Transport;
   readonly env: Env;
-  /** Where this machine's EPMD is or will be served. Default 127.0.0.1. */
+  /** The address of this machine's EPMD, whether external or embedded. Default 127.0.0.1. */
   readonly host?: string;
-  /** Default 4369; `epmdPortOf(process.env)` honours `ERL_EPMD_PORT`. Lookups on other hosts use it too. */
+  /** The EPMD port on all hosts. Default 4369. Pass `epmdPortOf(process.env)` to honor `ERL_EPMD_PORT`. */
   readonly port?: number;
-  /** Serve an EPMD here when none answers. Default true. */
+  /** Whether to start an embedded EPMD if none answers. Default true. */
   readonly serve?: boolean;
 }
 
 export interface EpmdDirectory extends NodeDirectory {
-  /** Whether the EPMD of this machine is served here, now. */
+  /** Whether this node currently runs the machine's EPMD. */
   readonly serving: boolean;
 }
 
-/** The EPMD port that the environment asks for, 4369 when it asks for none. @throws `badarg` */
+/** Returns the port in `ERL_EPMD_PORT`, or 4369 if that is not set. @throws `badarg` */
 export function epmdPortOf(environment: Readonly<Record<string, string | undefined>>): number {
   const text = environment['ERL_EPMD_PORT'] ?? '';
   const port = text === '' ? EPMD_PORT : Number(text);
@@ -74,7 +75,7 @@ export function createEpmdDirectory(options: EpmdDirectoryOptions): EpmdDirector
 
 async function registerName(keeper: EpmdKeeper, name: string, port: number, hidden: boolean): Promise<Registration> {
   const { short } = assertNodeName(name);
-  // The former life may have had the name, and may have been what served EPMD.
+  // The previous incarnation of this node may still hold the name, or may have been running the EPMD.
   const result = await outliveFormer(
     keeper.env,
     () => keeper.register(short, port, hidden),
@@ -110,7 +111,7 @@ function keepRegistered(
   };
   const lost = (): void => {
     current = null;
-    // A little apart, or all nodes of the machine try to serve in the same instant.
+    // The jitter keeps the nodes of a machine from all starting an EPMD at the same moment.
     timer = keeper.env.setTimer(keeper.env.random() * 100, () => void again(), true);
   };
   first.onLost = lost;
@@ -131,7 +132,7 @@ function reportRefused({ address }: EpmdKeeper, name: string, isFree: boolean): 
   });
 }
 
-/** The one EPMD server that this directory may run. */
+/** Registers with this machine's EPMD, and owns the embedded server if this node runs it. */
 class EpmdKeeper {
   readonly env: Env;
   readonly #ask: EpmdAsk;
@@ -154,7 +155,7 @@ class EpmdKeeper {
     return this.#ask.address;
   }
 
-  /** Registers; when nobody answers, serves and registers there. */
+  /** Registers a name. If no EPMD answers, it starts an embedded EPMD and tries again. */
   async register(short: string, port: number, hidden: boolean): ReturnType<typeof askRegister> {
     const result = await askRegister(this.#ask, short, port, hidden);
     if (result.kind !== 'unreachable' || !this.mayServe || this.#server !== null || this.#closed) return result;
@@ -163,7 +164,7 @@ class EpmdKeeper {
     return askRegister(this.#ask, short, port, hidden);
   }
 
-  /** A refusal does not tell its reason. */
+  /** EPMD gives no reason for a refusal, so a lookup is needed to distinguish a taken name from a full table. */
   async isFree(short: string): Promise<boolean> {
     return (await askPort(this.#ask, short).catch(() => undefined)) === null;
   }
@@ -179,7 +180,7 @@ class EpmdKeeper {
     try {
       this.#server = await startEpmdServer(this.#ask.transport, this.env, this.#ask.address);
     } catch (error) {
-      // Somebody else was faster, and serves now. Anything else shows as an EPMD that does not answer.
+      // Usually another node bound the port first. Other listen errors show up later as an unreachable EPMD.
       if (!(error instanceof QuorateError)) throw error;
     }
   }

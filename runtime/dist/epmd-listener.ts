@@ -1,7 +1,8 @@
 /**
- * The connections of an EPMD that runs in this program: one request each. What others can cost is bounded: the size of
- * a request, the time to send it and to read the answer, and the number of those that are at it; the oldest of these
- * goes for the next one.
+ * Accepts connections for the embedded EPMD and the EPMD proxy. Each connection carries one request.
+ *
+ * Clients are untrusted, so the request size, the duration of a request and the number of pending requests are limited.
+ * At the limit, the oldest pending connection is closed.
  */
 import { ByteFields, joinBytes } from './byte-fields.ts';
 import { EPMD_REQUEST_BYTES_MAX, parseEpmdRequest, type EpmdRequest } from './epmd-messages.ts';
@@ -13,7 +14,7 @@ const ASKING_MAX = 250;
 
 export interface EpmdReply {
   readonly bytes: Uint8Array;
-  /** The connection stays open, and this is called when it has ended. Absent: it is closed. */
+  /** If set, the connection stays open after the reply, and this function is called when it ends. */
   readonly onEnd?: () => void;
 }
 

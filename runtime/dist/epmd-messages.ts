@@ -1,18 +1,18 @@
 /**
- * The messages of EPMD, the Erlang port mapper (distribution protocol guide, "EPMD Protocol"). Pure.
+ * Encodes and parses the messages of EPMD, the Erlang Port Mapper Daemon. Source: the ERTS User's Guide, "Distribution
+ * Protocol", section "EPMD Protocol".
  *
- * A request is `<<Length:16, Request>>`; an answer has no length. A registration lasts as long as its socket; after
- * every other request the server closes.
+ * A request is `<<Length:16, Request>>`, and a reply has no length prefix. A registration lasts as long as its socket.
+ * After any other request, the server closes the connection.
  */
 import { ByteFields, joinBytes, withLength16 } from './byte-fields.ts';
 
 export const EPMD_PORT = 4369;
 /**
- * What a node can be called there. A space or a new line would make lines of its own in the list of names, which is
- * text.
+ * The names that can be registered. The list of names is plain text, so spaces or newlines could forge entries in it.
  */
 const NAME = /^[!-?A-~\x80-\xff]{1,255}$/;
-/** Longest request that a server reads. */
+/** The maximum size of a request. */
 export const EPMD_REQUEST_BYTES_MAX = 1024;
 
 const ALIVE2_REQUEST = 120;
@@ -27,7 +27,7 @@ const VERSION_HIGHEST = 6;
 const VERSION_LOWEST = 5;
 
 export interface EpmdRegistration {
-  /** Without `@host`. */
+  /** The part of the node name before `@`. */
   readonly name: string;
   readonly port: number;
   readonly hidden: boolean;
@@ -51,7 +51,7 @@ export interface EpmdName {
   readonly port: number;
 }
 
-/** What this program registers a node with. */
+/** Returns the registration of a quorate node. */
 export function ourRegistration(name: string, port: number, hidden: boolean): EpmdRegistration {
   return {
     name,
@@ -64,7 +64,7 @@ export function ourRegistration(name: string, port: number, hidden: boolean): Ep
   };
 }
 
-/** A request with its length in front. */
+/** Encodes a request, including its length prefix. */
 export function encodeEpmdRequest(request: EpmdRequest): Uint8Array {
   switch (request.kind) {
     case 'register':
@@ -76,7 +76,7 @@ export function encodeEpmdRequest(request: EpmdRequest): Uint8Array {
   }
 }
 
-/** A request without its length; null when it is none that we know. */
+/** Parses a request without its length prefix. Returns null if the request is invalid or unsupported. */
 export function parseEpmdRequest(body: Uint8Array): EpmdRequest | null {
   const fields = new ByteFields(body);
   switch (fields.u8()) {
@@ -93,7 +93,7 @@ export function parseEpmdRequest(body: Uint8Array): EpmdRequest | null {
   }
 }
 
-/** `creation` null: the name is taken. The newer answer goes to those who speak version 6. */
+/** A `creation` of null refuses the registration. Clients that support version 6 get a 32-bit creation. */
 export function encodeRegisterAnswer(versionHighest: number, creation: number | null): Uint8Array {
   const result = creation === null ? 1 : 0;
   if (versionHighest >= 6) return joinBytes([ALIVE2_ANSWER_6, 1], [result, 1], [creation ?? 0, 4]);
@@ -106,7 +106,7 @@ export type RegisterAnswer =
   | { readonly kind: 'incomplete' }
   | { readonly kind: 'bad' };
 
-/** `incomplete`: more bytes are needed. */
+/** Returns `incomplete` if more bytes are needed. */
 export function parseRegisterAnswer(bytes: Uint8Array): RegisterAnswer {
   const fields = new ByteFields(bytes);
   if (fields.left < 2) return { kind: 'incomplete' };
@@ -118,13 +118,13 @@ export function parseRegisterAnswer(bytes: Uint8Array): RegisterAnswer {
   return fields.ok ? { kind: 'registered', creation } : { kind: 'incomplete' };
 }
 
-/** Null: no node of that name. */
+/** Null means that the name is not registered. */
 export function encodePortAnswer(registration: EpmdRegistration | null): Uint8Array {
   if (registration === null) return joinBytes([PORT_ANSWER, 1], [1, 1]);
   return joinBytes([PORT_ANSWER, 1], [0, 1], registrationFields(registration));
 }
 
-/** The whole answer (EPMD has closed): the registration, null for an unknown name, undefined when it makes no sense. */
+/** Parses a complete reply to a lookup. Returns null for an unknown name, and undefined for a malformed reply. */
 export function parsePortAnswer(bytes: Uint8Array): EpmdRegistration | null | undefined {
   const fields = new ByteFields(bytes);
   const tag = fields.u8();
@@ -138,7 +138,7 @@ export function encodeNamesAnswer(epmdPort: number, names: readonly EpmdName[]):
   return joinBytes([epmdPort, 4], lines.join(''));
 }
 
-/** The whole answer (EPMD has closed). Lines that are none are left out. */
+/** Parses a complete list of names. Malformed lines are skipped. */
 export function parseNamesAnswer(bytes: Uint8Array): readonly EpmdName[] {
   const fields = new ByteFields(bytes);
   fields.u32();

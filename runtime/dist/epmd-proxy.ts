@@ -11,7 +11,7 @@ import { askOnce, type EpmdAsk } from './epmd-client.ts';
 import { listenForRequests } from './epmd-listener.ts';
 import { encodeRegisterAnswer } from './epmd-messages.ts';
 
-/** How often an address that somebody else answered at is tried again. */
+/** The retry interval for addresses that could not be bound. */
 const AGAIN_MS = 2_000;
 
 export class EpmdDoor {
@@ -22,7 +22,7 @@ export class EpmdDoor {
   #opening: Promise<void> = Promise.resolve();
   #isClosed = false;
 
-  /** @param hosts where it is to be; asked again and again, since a machine's addresses change */
+  /** @param hosts Returns the addresses to listen on. It is called repeatedly, because addresses can change. */
   constructor(ask: EpmdAsk, hosts: () => readonly string[]) {
     this.#ask = ask;
     this.#hosts = hosts;
@@ -41,7 +41,10 @@ export class EpmdDoor {
     await Promise.all([...this.#listeners.values()].map((listener) => listener.close()));
   }
 
-  /** An EPMD that listens everywhere, and is being taken over, needs all addresses free. */
+  /**
+   * Whether an EPMD on the wildcard address is down. Its replacement can bind only if the port is free on all
+   * addresses.
+   */
   async #isInTheWay(): Promise<boolean> {
     if (!EVERYWHERE.includes(this.#ask.address.host)) return false;
     return (await askOnce(this.#ask, { kind: 'names' }).catch(() => null)) === null;
@@ -58,11 +61,11 @@ export class EpmdDoor {
               ? encodeRegisterAnswer(request.registration.versionHighest, null)
               : await askOnce(this.#ask, request),
         }));
-        // a name for the address of the EPMD itself, which is free while another node takes that over
+        // The host name may resolve to the EPMD's own address, which is briefly free while another node takes it over.
         if (listener.host === addressOf(address.host)) await listener.close();
         else this.#listeners.set(host, listener);
       } catch (error) {
-        // Taken, or not an address of this machine (now).
+        // The address is in use, or does not currently belong to this machine.
         if (!(error instanceof QuorateError)) throw error;
       }
     }

@@ -1,11 +1,11 @@
 /**
- * An EPMD in this program, for machines without Erlang. It speaks to real Erlang nodes as well as to ours.
+ * An embedded EPMD, for machines without Erlang. It serves both Erlang nodes and quorate nodes.
  *
- * Names live as long as the connection that registered them, and only programs of this machine can register. Creations
- * count up from a random start, so a server that takes over from one that died does not give the same ones again.
+ * Only local clients can register, and a name lasts as long as the connection that registered it. Creations count up
+ * from a random number, so a replacement server does not repeat those of its predecessor.
  *
- * There is room for `NAMES_MAX` names. Nobody loses his to make room: instead a user of the machine gets no more than
- * are left for others, so that whoever fills the table keeps out nobody but himself.
+ * The table holds `NAMES_MAX` names and never evicts one. An OS user is refused once it holds as many names as there
+ * are free slots, so a user that floods the table locks out only itself.
  */
 import { ByteFields } from './byte-fields.ts';
 import { listenForRequests, type EpmdReply } from './epmd-listener.ts';
@@ -15,13 +15,15 @@ import type { Address, Connection, Transport } from '../transport/transport.ts';
 import type { Env } from '../env.ts';
 
 const NAMES_MAX = 1_000;
-/** The first so many names skip the look-up of their user, which anybody can make slow by opening sockets. */
+/**
+ * Below this many names, the client's OS user is not looked up. Any local user can slow that lookup by opening sockets.
+ */
 const NAMES_UNCOUNTED = 100;
 
 export interface EpmdServer {
   readonly port: number;
   readonly names: readonly EpmdName[];
-  /** Ends the server and every registration. */
+  /** Stops the server and drops all registrations. */
   close(): Promise<void>;
 }
 
@@ -32,7 +34,7 @@ interface Held {
 
 interface ServerState {
   readonly names: Map<string, Held>;
-  /** The answer that lists them, while they stay the same. */
+  /** The cached reply to a `names` request. Null after the names have changed. */
   list: Uint8Array | null;
   creation: number;
   port: number;
@@ -93,7 +95,7 @@ function listNames({ names }: ServerState): EpmdName[] {
   return [...names.values()].map(({ registration: { name, port } }) => ({ name, port }));
 }
 
-/** 0 to 3 are never given: old nodes used them. */
+/** Creations 0 to 3 are skipped because old Erlang nodes used them. */
 function nextCreation(state: ServerState): number {
   state.creation = (state.creation + 1) >>> 0;
   if (state.creation < 4) state.creation = 4;

@@ -1,6 +1,6 @@
 /**
- * The messages of handshake version 6 (distribution protocol guide, "Distribution Handshake"). Pure; without the two
- * bytes of length in front. Every parser gives null for what is not exactly such a message.
+ * Encodes and parses the messages of handshake version 6, without their length prefix. Parsers return null for
+ * malformed input. Source: the ERTS User's Guide, "Distribution Protocol", section "Distribution Handshake".
  *
  * ```
  * A -> B  'N' Flags:64 Creation:32 NameLength:16 Name Hello
@@ -11,7 +11,7 @@
  * B -> A  'a' Digest:16
  * ```
  *
- * What follows Name is not read by OTP; our own nodes tell each other there what they are:
+ * OTP ignores the bytes after Name. Quorate nodes identify themselves there with a "hello":
  * `"quorate" Version:8 SilenceMs:32 Nonce:256`.
  */
 import { ByteFields, joinBytes } from './byte-fields.ts';
@@ -25,7 +25,7 @@ const TAG_STATUS = 0x73;
 const TAG_REPLY = 0x72;
 const TAG_ACK = 0x61;
 
-/** What our nodes send behind their name: a word, and the version of what they speak among themselves. */
+/** The start of the hello: a marker, and the version of the protocol between quorate nodes. */
 export const QUORATE_HELLO: Uint8Array = joinBytes('quorate', [2, 1]);
 const HELLO_WORD_BYTES = 7;
 export const NONCE_BYTES = 32;
@@ -33,12 +33,12 @@ const HELLO_BYTES = QUORATE_HELLO.length + 4 + NONCE_BYTES;
 const SILENCE_MS_MIN = 100;
 const SILENCE_MS_MAX = 24 * 60 * 60 * 1000;
 
-/** With it, for how long the node may be silent, in milliseconds. Each socket adds its nonce. */
+/** Returns the hello with this node's silence timeout. Each socket appends its own nonce. */
 export function helloOf(silenceMs: number): Uint8Array {
   return joinBytes(QUORATE_HELLO, [Math.ceil(Math.min(silenceMs, SILENCE_MS_MAX)), 4]);
 }
 
-/** Null for a node that has not said it. */
+/** Returns the silence timeout in a peer's hello, or null if the peer did not send one. */
 export function silenceOf(claim: Pick<NodeClaim, 'hello'>): number | null {
   const fields = new ByteFields(claim.hello.subarray(QUORATE_HELLO.length));
   const silenceMs = fields.u32();
@@ -46,21 +46,21 @@ export function silenceOf(claim: Pick<NodeClaim, 'hello'>): number | null {
   return Math.max(SILENCE_MS_MIN, Math.min(silenceMs, SILENCE_MS_MAX));
 }
 
-/** Who a node says it is. */
+/** The identity that a node claims in the handshake. */
 export interface NodeClaim {
   readonly name: string;
   readonly creation: number;
   readonly flags: bigint;
-  /** Bytes behind the name; empty from an OTP node. */
+  /** The bytes that follow the name. Empty for an Erlang node. */
   readonly hello: Uint8Array;
 }
 
-/** Whether it says to be a node of our kind. */
+/** Whether the peer claims to be a quorate node. */
 export function isOurKind({ hello }: Pick<NodeClaim, 'hello'>): boolean {
   return QUORATE_HELLO.every((byte, i) => i >= HELLO_WORD_BYTES || hello[i] === byte);
 }
 
-/** Of our kind, but not with this version and a nonce: nothing is proved to it, and no proof of its counts. */
+/** Whether the peer is a quorate node with another protocol version or no nonce. No digests are exchanged with it. */
 export function isOtherVersion(claim: Pick<NodeClaim, 'hello'>): boolean {
   const { hello } = claim;
   return (
@@ -78,7 +78,8 @@ export function encodeName(claim: NodeClaim): Uint8Array {
 }
 
 /**
- * `validName` false: the fields are there but the name is none (a node may send only its host to get a name from us).
+ * `validName` is false if the message is well formed but has no valid node name. For example, a node that asks for a
+ * dynamic name sends only its host.
  */
 export function parseName(body: Uint8Array): (NodeClaim & { readonly validName: boolean }) | null {
   const fields = new ByteFields(body);
@@ -107,7 +108,7 @@ export function encodeStatus(status: HandshakeStatus | 'true' | 'false'): Uint8A
   return joinBytes([TAG_STATUS, 1], status);
 }
 
-/** The text of a status, whatever it is. */
+/** Returns the status text without validating it. */
 export function parseStatus(body: Uint8Array): string | null {
   const fields = new ByteFields(body);
   return fields.u8() === TAG_STATUS ? fields.text(fields.left) : null;
@@ -136,7 +137,7 @@ export function parseAck(body: Uint8Array): Uint8Array | null {
   return fields.ok && fields.left === 0 && tag === TAG_ACK ? digest : null;
 }
 
-/** Compares without telling by its duration how much was right. */
+/** Compares in constant time, to avoid a timing side channel. */
 export function sameDigest(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length;
   for (let i = 0; i < a.length; i++) difference |= (a[i] as number) ^ (b[i] ?? 0);
@@ -149,7 +150,7 @@ function readTail(
   head: { readonly flags: bigint; readonly creation: number },
 ): (NodeClaim & { readonly validName: boolean }) | null {
   const name = fields.text(fields.u16());
-  // Copied: the bytes belong to a buffer that is reused or large.
+  // The hello is copied because the buffer behind it may be large or reused.
   const hello = fields.rest().slice();
   if (!fields.ok || !tagIsRight) return null;
   return { ...head, name, hello, validName: parseNodeName(name) !== null };

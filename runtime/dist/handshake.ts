@@ -1,22 +1,25 @@
 /**
- * Both sides of the handshake as pure state machines: a message in, the next state and what is to be done out. Time,
- * sockets and random numbers are the caller's; any message out of order ends it.
+ * Both sides of the handshake as pure state machines. The caller provides sockets, timers and random numbers. Any
+ * unexpected message ends the handshake.
  *
- * The dialler: `status` -> `challenge` -> `ack` -> `done`. The acceptor: `name` -> `verdict` (the caller decides,
- * knowing all connections) -> perhaps `stillAlive` -> `reply` -> `done`. Both prove the cookie, and both check the
- * other's proof before `proved`: only then may anything that exists be changed.
+ * - The dialer goes through `status`, `challenge`, `ack` and `done`.
+ * - The acceptor goes through `name`, `verdict`, optionally `stillAlive`, `reply` and `done`. The caller supplies the
+ *   verdict, because it knows all connections.
  *
- * Which proof (digest.ts) it is depends on what the peer says to be. A node of our kind shows our hello, and from then
- * on only the bound proof counts, either way. Without the hello it is taken for an Erlang node, with OTP's proof, and
- * an attacker can leave the hello out; so there are three rules:
- * - who uses a name that is reserved for nodes of our kind must show the hello. Such names are dialled again and again,
- *   also when nobody holds them; whoever registers one gets no proof that opens another node. It is asked again
- *   when the proof comes: the name may have been reserved meanwhile;
- * - a challenge that any node of ours may have given out never gets OTP's proof from a dialler;
- * - what is left is an Erlang node that dials somebody else than it thinks: it answers any challenge.
+ * Each side verifies the other's digest before it emits `proved`. Existing connections must not be affected before
+ * that.
  *
- * After the acceptor took `reply`, and after the dialler took `ack`, the next byte belongs to a frame with a length of
- * four bytes; it may have come in the same segment.
+ * A peer that sends the quorate hello must use the bound digest (digest.ts). Any other peer is treated as an Erlang
+ * node and uses OTP's digest. An attacker can omit the hello to downgrade the handshake, which two rules counter:
+ *
+ * - A peer with a reserved name must send the hello. Reserved names are dialed even while they are unused, and an
+ *   attacker that registers one must not receive a digest that it can relay. The check is repeated when the digest
+ *   arrives, because the name may have been reserved in the meantime.
+ * - A dialer never computes OTP's digest for a challenge that a quorate node may have issued.
+ *
+ * An Erlang node that is tricked into dialing an attacker remains a risk, because it answers any challenge.
+ *
+ * The bytes after `reply` or `ack` belong to a frame with a four-byte length, and may arrive in the same TCP segment.
  */
 import { flagBit } from '../codec/flags.ts';
 import { asOwnChallenge, boundDigest, challengeDigest, opensOurKind, type Exchange } from './digest.ts';
@@ -38,36 +41,36 @@ import {
 import type { HandshakeStatus, NodeClaim } from './handshake-messages.ts';
 import type { ConnectionFailure } from '../transport/transport.ts';
 
-/** A node started without a name asks for one with this flag. We give none. */
+/** A node sets this flag to ask for a dynamic name, which quorate does not support. */
 const NAME_ME = flagBit('NAME_ME');
 
-/** What this node is, and how it knows the cookie. The hello is the same in all steps of one handshake. */
+/** This node's identity and authentication rules. The hello must not change during a handshake. */
 export interface HandshakeLocal extends NodeClaim {
   cookieOf(peer: string): string;
-  /** Whether only a node of our kind may use the name, by which it dials us or is dialled. */
+  /** Whether only a quorate node may use the name. `side` says whether the peer dials or is dialed. */
   isReserved(peer: string, side: 'dials' | 'isDialled'): boolean;
-  /** Names of the flags that a peer must have and has not. */
+  /** Returns the names of the mandatory flags that the peer lacks. */
   missingFlags(flags: bigint): readonly string[];
 }
 
-/** The other side, after it proved the cookie. `flags` are those that both have. */
+/** An authenticated peer. Its `flags` are those that both sides have. */
 export type HandshakePeer = NodeClaim;
 
 export type HandshakeEffect =
   | { readonly kind: 'send'; readonly body: Uint8Array }
-  /** Acceptor only: somebody says to be `claim`; answer with `decideAcceptor`. */
+  /** Acceptor only: the peer has claimed an identity. The caller must respond with `decideAcceptor`. */
   | { readonly kind: 'claimed'; readonly claim: NodeClaim }
-  /** Dialler only: the other side dials us itself; wait for its connection instead. */
+  /** Dialer only: the peer is dialing this node too, so the caller should wait for that connection instead. */
   | { readonly kind: 'yield' }
   | { readonly kind: 'proved'; readonly peer: HandshakePeer }
-  /** Close, after what is to be sent: another connection between the two takes precedence. Nothing is wrong. */
+  /** Flush and close the socket, because another connection to the peer takes precedence. This is not an error. */
   | { readonly kind: 'outdone' }
-  /** Close, after what is to be sent. */
+  /** Flush and close the socket, because the handshake failed. */
   | { readonly kind: 'failed'; readonly failure: ConnectionFailure };
 
 export type DiallerState =
   | { readonly phase: 'status' | 'challenge' }
-  /** `digest` is the proof that must come. */
+  /** `digest` is the value that the acceptor must send. */
   | { readonly phase: 'ack'; readonly peer: HandshakePeer; readonly digest: Uint8Array }
   | { readonly phase: 'done' };
 
@@ -82,16 +85,16 @@ export interface HandshakeStep<State> {
 
 const DONE = { phase: 'done' } as const;
 
-/** The dialler speaks first. */
+/** The dialer sends the first message. */
 export function startDialler(local: HandshakeLocal): HandshakeStep<DiallerState> {
   return { state: { phase: 'status' }, effects: [{ kind: 'send', body: encodeName(local) }] };
 }
 
 /**
- * One message for the dialler.
+ * Handles one message on the dialing side.
  *
- * @param dialled the name that was dialled; another one is refused.
- * @param challenge our challenge, unpredictable, the same in every step.
+ * @param dialled The name that was dialed. A peer with any other name is refused.
+ * @param challenge This node's challenge. It must be unpredictable, and the same in every step.
  */
 export function stepDialler(
   state: DiallerState,
@@ -123,7 +126,7 @@ export function startAcceptor(): HandshakeStep<AcceptorState> {
   return { state: { phase: 'name' }, effects: [] };
 }
 
-/** One message for the acceptor. */
+/** Handles one message on the accepting side. */
 export function stepAcceptor(
   state: AcceptorState,
   body: Uint8Array,
@@ -144,7 +147,7 @@ export function stepAcceptor(
   }
 }
 
-/** The caller's verdict about who asked, as told by `claimed`. */
+/** Applies the caller's verdict on the identity in the `claimed` effect. */
 export function decideAcceptor(
   state: AcceptorState,
   status: Exclude<HandshakeStatus, 'nok'>,
@@ -172,7 +175,7 @@ function takeStatus(body: Uint8Array): HandshakeStep<DiallerState> {
     case 'ok_simultaneous':
       return { state: { phase: 'challenge' }, effects: [] };
     case 'alive':
-      // It has an old connection to us; we would not dial if ours still were.
+      // The peer still has an old connection to this node. It must be stale, or this node would not be dialing.
       return { state: { phase: 'challenge' }, effects: [{ kind: 'send', body: encodeStatus('true') }] };
     case 'nok':
       return { state: DONE, effects: [{ kind: 'yield' }] };
@@ -269,7 +272,7 @@ function challengeFor(peer: NodeClaim, challenge: number): number {
   return isOurKind(peer) ? challenge : asOwnChallenge(challenge);
 }
 
-/** What the two sides prove to each other. */
+/** Returns the digest that each side must send. */
 function digestsOf(
   local: HandshakeLocal,
   peer: NodeClaim,

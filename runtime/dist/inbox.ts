@@ -19,9 +19,9 @@ const HEADER_NORMAL = 68;
 
 interface InboxOptions {
   readonly node: Atom;
-  /** FRAGMENTS was agreed: frames have a header, and parts may come. */
+  /** Whether the FRAGMENTS flag was negotiated. If so, frames have a distribution header and may be fragments. */
   readonly fragments: boolean;
-  /** All parts under way together may have that many bytes. */
+  /** The maximum total size of all incomplete messages. */
   readonly bytesMax: number;
   readonly atoms: AtomBudget;
 }
@@ -42,7 +42,7 @@ export class Inbox {
     this.#assembler = new FragmentAssembler({ bytesMax: options.bytesMax });
   }
 
-  /** One frame that is not empty. @throws `bad_frame` */
+  /** Handles one non-empty frame. @throws `bad_frame` */
   take(frame: Uint8Array): void {
     if (!this.#options.fragments) {
       if (frame[0] !== PASS_THROUGH || frame[1] !== VERSION) throw new WireError('a frame of a kind not agreed', 0);
@@ -81,7 +81,7 @@ export class Inbox {
     this.#deliver(pending, bytes, reader.position, versioned);
   }
 
-  /** `controlEnd`: where the payload begins, if there is one. */
+  /** `controlEnd` is the offset of the payload, if there is one. */
   #deliver(pending: PendingSignal, bytes: Uint8Array, controlEnd: number, versioned: boolean): void {
     if (pending.payload === null) return this.#onPending(pending, null);
     const at = versioned ? controlEnd + 1 : controlEnd;
@@ -91,14 +91,14 @@ export class Inbox {
   }
 }
 
-/** An old kind of send names no sender; what ended may be named as it was asked for. */
+/** Only pids can be checked. A legacy send has no sender, and a `down` signal may carry a registered name instead. */
 function isFrom(sender: Pid | Atom | null, node: Atom): boolean {
   return !isPid(sender) || sender.nodeAtom === node;
 }
 
 /**
- * A monitor is known by its reference: with that of another node a peer could end that one's monitors, or take their
- * place.
+ * Whether the signal's reference belongs to the peer. Monitors are identified by their reference, so a peer could
+ * otherwise cancel or replace the monitors of a third node.
  */
 function isKnownByOwnRef(signal: Signal, node: Atom): boolean {
   switch (signal.kind) {
@@ -117,7 +117,7 @@ const SMALL_INTEGER = 97;
 const SEND_SENDER = 22;
 const PID = 88;
 const SMALL_ATOM = 119;
-/** Id, serial and creation behind the node's name. */
+/** The size of the id, serial and creation that follow the node name in a pid. */
 const PID_NUMBERS_BYTES = 12;
 
 interface Kept extends Pick<SendSignal, 'from' | 'to'> {
@@ -133,10 +133,10 @@ interface Kept extends Pick<SendSignal, 'from' | 'to'> {
  */
 class SendCache {
   readonly #slots: (Kept | undefined)[] = Array.from({ length: SLOTS });
-  /** Where the control message ends that `find` gave. */
+  /** The end offset of the control message that `find` last matched. */
   end = 0;
 
-  /** The signal of the control message at `start`, if it is an ordinary send that was kept. */
+  /** Returns the signal for the control message at `start`, or null if it is not cached. */
   find(bytes: Uint8Array, start: number): PendingSignal | null {
     const end = sendEnd(bytes, start);
     if (end < 0) return null;
@@ -149,16 +149,16 @@ class SendCache {
     return { signal, payload: 'message', control: known };
   }
 
-  /** Keeps what was decoded from `start`, when it is an ordinary send. */
+  /** Caches the signal that was decoded from `start`, if it is an ordinary send. */
   keep(bytes: Uint8Array, start: number, { from, to }: SendSignal): void {
     const end = sendEnd(bytes, start);
     if (end < 0) return;
-    // A Buffer like the frames, lest the comparison meets two kinds of arrays.
+    // The copy is a Buffer, so that the comparison loop in `find` sees only one array type and stays fast.
     this.#slots[slotOf(bytes, start, end)] = { bytes: Buffer.from(bytes.subarray(start, end)), from, to };
   }
 }
 
-/** Where `{22, Pid, Pid}` at `start` ends, in its usual encoding; -1 when it is something else. */
+/** Returns the end offset of a `{22, Pid, Pid}` tuple in its usual encoding, or -1 for anything else. */
 function sendEnd(bytes: Uint8Array, start: number): number {
   const isSend =
     bytes[start] === SMALL_TUPLE &&
@@ -176,7 +176,7 @@ function pidEnd(bytes: Uint8Array, start: number): number {
   return start + 3 + (bytes[start + 2] as number) + PID_NUMBERS_BYTES;
 }
 
-/** From the low bytes of both ids. */
+/** Hashes the low bytes of both pids' ids to a cache slot. */
 function slotOf(bytes: Uint8Array, start: number, end: number): number {
   const first = start + 7 + (bytes[start + 6] as number) + 2;
   const second = end - PID_NUMBERS_BYTES + 2;

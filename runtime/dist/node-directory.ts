@@ -1,6 +1,7 @@
 /**
- * Where nodes are found: the interface that distribution needs, and the simplest implementation of it, a function of
- * the user's. The other implementation is EPMD (epmd-directory.ts).
+ * Name resolution for nodes. A `NodeDirectory` maps node names to network addresses, and is unrelated to the file
+ * system's `Directory` (files.ts). This file has the implementation that calls the `resolve` option. The other
+ * implementation uses EPMD (epmd-directory.ts).
  */
 import { parseNodeName } from './node-name.ts';
 import { isOutOfHandles, BLOCKED_HERE, type Address, type CloseReason } from '../transport/transport.ts';
@@ -10,35 +11,39 @@ import type { EpmdName } from './epmd-messages.ts';
 export const UNKNOWN_NODE = 'unknown_node';
 
 export interface Registration {
-  /** Tells this incarnation of the node from others; 0 when the directory does not give one. */
+  /** Distinguishes this incarnation of the node from others. It is 0 if the node directory assigns no creations. */
   readonly creation: number;
-  /** Gives the name back. */
+  /** Releases the name. */
   close(): void;
 }
 
 export interface NodeDirectory {
-  /** Others would not have found this node when it was registered. */
+  /** Whether other hosts could not look up this node at the time when it was registered. */
   wasOutOfReach?(): boolean;
   /**
-   * Makes a node known under the part of its name before `@`.
+   * Registers a node under the part of its name before `@`.
    *
-   * @throws `name_taken` when another node has it, `system_limit` when there is no room for it, `epmd_unreachable` when
-   * there is nobody to ask.
+   * @throws `name_taken` if another node has the name, `system_limit` if the table of names is full, or
+   * `epmd_unreachable` if no EPMD answers.
    */
   register(name: string, port: number, hidden: boolean): Promise<Registration>;
-  /** Where a node listens, or why that is not known: `unknown_node`, or why nobody could be asked. Never throws. */
+  /** Returns the node's address, `unknown_node`, or the reason why the lookup failed. It never rejects. */
   lookup(node: Atom): Promise<Address | CloseReason>;
-  /** The nodes that a host's directory knows. */
+  /** Lists the nodes that are registered on a host. */
   names(host: string): Promise<readonly EpmdName[]>;
-  /** Stops what it does by itself. Registrations are closed by their owners. */
+  /** Stops background work, such as an embedded EPMD. Each registration must be closed separately. */
   close(): Promise<void>;
 }
 
+/**
+ * Maps a full node name (`name@host`) to the `{ host, port }` where that node listens, as an alternative to EPMD. If it
+ * returns null or throws, the connection attempt fails with `unknown_node`.
+ */
 export type ResolveNode = (name: string) => Address | null | Promise<Address | null>;
 
 /**
- * A directory that asks `resolve` for the address of a node, by its full name. Nothing is registered: each node
- * listens on a port that the others' `resolve` knows. Creations are random then.
+ * Creates a node directory that calls `resolve` with the full node name. It registers nothing, so each node must listen
+ * on a port that the other nodes know, and creations are random.
  */
 export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
   return {
@@ -56,11 +61,11 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
   };
 }
 
-/** Where to dial, or why that is not known. */
+/** Returns the address to dial, or the reason why the node is unreachable. */
 export async function findAddress(directory: NodeDirectory, node: Atom): Promise<Address | CloseReason> {
   const found = await directory.lookup(node);
   if (typeof found !== 'string' || isOutOfHandles(found) || BLOCKED_HERE.includes(found) || found === 'host_unknown')
     return found;
-  // a host without an EPMD has no nodes
+  // A host that refuses the EPMD connection has no nodes, so that case counts as an unknown node.
   return found === 'timeout' || found === 'unreachable' ? 'host_silent' : UNKNOWN_NODE;
 }

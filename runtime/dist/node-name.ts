@@ -1,24 +1,24 @@
 /**
- * Node names: `name@host`, printable ASCII, exactly one `@`, both parts there, at most 255 bytes. OTP takes Latin-1,
- * but answers `nok` to what is not ASCII, so nothing else is a name here.
+ * Parses node names. A name has the form `name@host`, with exactly one `@` and at most 255 printable ASCII characters.
+ * OTP allows Latin-1 in names, but answers `nok` to a handshake with a name that is not ASCII.
  */
 import { runtimeError } from '../errors.ts';
 
 export interface NodeNameParts {
-  /** What EPMD knows the node by. */
+  /** The part before `@`, under which the node is registered with EPMD. */
   readonly short: string;
   readonly host: string;
 }
 
 const NAME = /^([!-?A-~]+)@([!-?A-~]+)$/;
 
-/** The two parts, or null when it is not a node name. */
+/** Returns null if the name is invalid. */
 export function parseNodeName(name: string): NodeNameParts | null {
   const parts = name.length <= 255 ? NAME.exec(name) : null;
   return parts === null ? null : { short: parts[1] as string, host: parts[2] as string };
 }
 
-/** @throws `badarg` when it is not a node name. */
+/** @throws `badarg` if the name is invalid. */
 export function assertNodeName(name: string): NodeNameParts {
   const parts = parseNodeName(name);
   if (parts?.host.startsWith('[') === true) throw runtimeError('node_name_with_brackets', { name });

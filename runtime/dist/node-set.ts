@@ -1,42 +1,44 @@
 /**
- * Which nodes are connected, over which socket, and what to do when both sides dial at once. Pure: events in, effects
- * out; the caller owns sockets, handshakes and timers. A *socket* has its handshake with it; a node has at most one
- * established socket, and may have one that we dial and several inbound ones that have not proved the cookie.
+ * A pure state machine that tracks the connection to each node and resolves simultaneous dials. The caller owns the
+ * sockets, handshakes and timers. A node has at most one established socket, at most one outbound attempt, and any
+ * number of inbound sockets that have not authenticated yet.
  *
- * Rules (facts of OTP 25):
- * - both dial: the attempt of the node with the greater name survives. An attempt that has not said anything yet is no
- *   attempt: the other cannot know of it.
- * - somebody claims a name that is connected: `alive`. The old socket stays until the new one proved the cookie:
- *   replacing it earlier would let anybody who reaches the port cut connections.
- * - `down` of the old socket always comes before `up` of the new one.
+ * The rules follow OTP 25:
  *
- * Anybody can claim any name, and anybody may sit where a name is looked up, so nothing unproved keeps the real node
- * out for long:
- * - a claim never ends an attempt of ours that has spoken. If the claim is true and the greater name's, the other side
- *   ends ours itself;
- * - a claim that has to wait for our own attempt does so for `INBOUND_PATIENCE_MS`, and goes on then. (OTP says `nok`,
- *   and the other waits for ours, however long that takes.)
- * - while an inbound handshake of a node runs, it is waited for instead of dialling, but only once, and only that long.
+ * - If both sides dial, the attempt of the node with the greater name wins. An attempt that has sent nothing does not
+ *   count, because the peer cannot know about it.
+ * - A socket that claims the name of a connected node gets the status `alive`. The old socket stays until the new one
+ *   has authenticated. Otherwise any client that reaches the port could break connections.
+ * - `down` for the old socket always precedes `up` for the new one.
+ *
+ * Any client can claim any name, and a lookup may lead to an impostor. An unauthenticated socket therefore never keeps
+ * the real node out for long:
+ *
+ * - A claim never cancels an outbound attempt that has sent its name. If the claim is genuine and wins, the peer ends
+ *   that attempt itself.
+ * - A claim that loses to the outbound attempt waits for `INBOUND_WAIT_MS` and then proceeds. OTP answers `nok`
+ *   instead, which makes the peer wait for the outbound attempt however slow it is.
+ * - A pending inbound handshake postpones dialing only once, for at most `INBOUND_WAIT_MS`.
  */
 
 export const INBOUND_PATIENCE_MS = 1_000;
-/** After `nok`: how long to wait for the other's connection. The time of OTP's set-up timer. */
+/** How long to wait for the peer's connection after a `nok`. It equals OTP's `net_setuptime`. */
 export const YIELD_PATIENCE_MS = 7_000;
 
 export type SocketId = number;
 export type Verdict = 'ok' | 'ok_simultaneous' | 'alive' | 'not_allowed';
 
 export type NodeSetEvent =
-  /** Something is to be sent to the node. */
+  /** A connection to the node is needed. */
   | { readonly kind: 'wanted'; readonly node: string }
-  /** Our first handshake message has gone out on a dialled socket. */
+  /** An outbound socket has sent its first handshake message. */
   | { readonly kind: 'spoke'; readonly node: string; readonly socket: SocketId }
-  /** An inbound socket says to be `node`; a verdict follows. */
+  /** An inbound socket claims to be `node`, and waits for a verdict. */
   | { readonly kind: 'claimed'; readonly node: string; readonly socket: SocketId }
-  /** The other side of a dialled socket dials us and asks us to wait. */
+  /** The peer answered an outbound socket with `nok`, because it is dialing this node too. */
   | { readonly kind: 'yielded'; readonly node: string; readonly socket: SocketId }
   | { readonly kind: 'proved'; readonly node: string; readonly socket: SocketId }
-  /** A socket ended, in whatever phase it was. */
+  /** A socket ended, in any phase. */
   | { readonly kind: 'ended'; readonly node: string; readonly socket: SocketId; readonly reason: string }
   | { readonly kind: 'timer'; readonly node: string; readonly token: number }
   | { readonly kind: 'disconnect'; readonly node: string; readonly reason: string };
@@ -44,11 +46,11 @@ export type NodeSetEvent =
 export type NodeSetEffect =
   | { readonly kind: 'dial'; readonly node: string; readonly socket: SocketId }
   | { readonly kind: 'verdict'; readonly socket: SocketId; readonly verdict: Verdict }
-  /** Close a socket; nothing will come of it any more. */
+  /** Close the socket without reporting further events for it. */
   | { readonly kind: 'drop'; readonly socket: SocketId }
   | { readonly kind: 'up'; readonly node: string; readonly socket: SocketId }
   | { readonly kind: 'down'; readonly node: string; readonly socket: SocketId; readonly reason: string }
-  /** What was queued for the node is lost. */
+  /** Discard the signals that are queued for the node. */
   | { readonly kind: 'unreachable'; readonly node: string; readonly reason: string }
   | { readonly kind: 'timer'; readonly node: string; readonly token: number; readonly delayMs: number };
 
@@ -56,25 +58,25 @@ interface KnownNode {
   readonly name: string;
   up: SocketId | null;
   dialled: SocketId | null;
-  /** Our first message on `dialled` went out. */
+  /** Whether the outbound socket has sent its first message. */
   spoke: boolean;
   readonly inbound: Set<SocketId>;
-  /** Those of them that get their verdict when our own attempt has had its time. */
+  /** The inbound sockets whose verdict is postponed until the outbound attempt ends or has had its head start. */
   readonly held: Set<SocketId>;
-  /** Our attempt gave way to an inbound one since the node is wanted; it does not do so again. */
+  /** Whether dialing has already been postponed for an inbound handshake since the connection was requested. */
   gaveWay: boolean;
-  /** Something waits for a connection. */
+  /** Whether a connection has been requested and is not established yet. */
   wanted: boolean;
-  /** We were told `nok` and wait for the node's own connection. */
+  /** Whether this node received `nok` and is waiting for the peer to connect. */
   yielded: boolean;
-  /** The one timer that still means something, 0 for none. */
+  /** The token of the current timer, or 0. Timers with other tokens are ignored. */
   timer: number;
 }
 
 export interface NodeSet {
   readonly self: string;
   readonly nodes: Map<string, KnownNode>;
-  /** Next socket id and timer token; never reused. */
+  /** The source of socket ids and timer tokens, which are never reused. */
   counter: number;
 }
 
@@ -82,12 +84,12 @@ export function createNodeSet(self: string): NodeSet {
   return { self, nodes: new Map(), counter: 1 };
 }
 
-/** An id for an inbound socket. */
+/** Allocates an id for an inbound socket. */
 export function nextSocketId(set: NodeSet): SocketId {
   return set.counter++;
 }
 
-/** Nodes to which or from which a connection is being made. */
+/** Returns the nodes with an incoming or outgoing connection attempt in progress. */
 export function connectingNodes(set: NodeSet): readonly string[] {
   const isConnecting = (node: KnownNode): boolean => node.wanted || node.dialled !== null || node.inbound.size > 0;
   return [...set.nodes.values()].filter(isConnecting).map((node) => node.name);
@@ -129,7 +131,7 @@ function onWanted(set: NodeSet, node: KnownNode): readonly NodeSetEffect[] {
   return pursue(set, node);
 }
 
-/** The next thing to do for a node that is wanted and not up. */
+/** Works toward a requested connection: dials, or first waits once for a pending inbound handshake. */
 function pursue(set: NodeSet, node: KnownNode): readonly NodeSetEffect[] {
   if (!node.wanted || node.up !== null || node.dialled !== null || node.yielded) return [];
   if (node.inbound.size === 0 || node.gaveWay) return [dial(set, node)];
@@ -152,7 +154,7 @@ function onClaimed(set: NodeSet, node: KnownNode, socket: SocketId): readonly No
   return node.held.size === 1 ? [startTimer(set, node, INBOUND_PATIENCE_MS)] : [];
 }
 
-/** Claims that waited for our own attempt go on. */
+/** Sends the verdicts that were postponed for the outbound attempt. */
 function release(node: KnownNode): readonly NodeSetEffect[] {
   const verdict = node.up === null ? 'ok' : 'alive';
   const effects = Array.from(node.held, (socket): NodeSetEffect => ({ kind: 'verdict', socket, verdict }));
@@ -232,7 +234,7 @@ function giveUp(node: KnownNode, reason: string): readonly NodeSetEffect[] {
   return effects;
 }
 
-/** Nothing is wanted of the node any more. */
+/** Clears the request for a connection, after it has succeeded or failed. */
 function settle(node: KnownNode): void {
   node.wanted = false;
   node.yielded = false;

@@ -1,9 +1,9 @@
 /**
- * One socket to another node, from the first byte on: it drives the handshake machine, then hands out frames. It
- * decides nothing about other sockets; the set of nodes does, through `SocketOwner`.
+ * One socket to another node. It runs the handshake and then passes frames to its user. Decisions that involve other
+ * sockets are left to the node set, through `SocketOwner`.
  *
- * Bounds while nothing is proved: small frames, and `SETUP_TIMEOUT_MS` since the last whole message (OTP's
- * `net_setuptime`). Whatever is wrong ends this socket and nothing else.
+ * Until the peer has authenticated, frames must be small, and each message must arrive within `SETUP_TIMEOUT_MS` (OTP's
+ * `net_setuptime`). Any error closes only this socket.
  */
 import { FrameParser } from '../codec/frame.ts';
 import { messageOf, QuorateError, stackOf } from '../errors.ts';
@@ -18,13 +18,13 @@ import { connectionError, type ConnectionFailure } from '../transport/transport.
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from '../transport/transport.ts';
 
 export const SETUP_TIMEOUT_MS = 7_000;
-/** A name of 255 bytes, a hello, and some room. */
+/** Enough for a name of 255 bytes and a hello, with a margin. */
 export const HANDSHAKE_FRAME_BYTES_MAX = 512;
-/** A socket that should close when everything is written gets that long. */
+/** How long a closing socket may take to write its buffered data. */
 const CLOSE_PATIENCE_MS = 2_000;
-/** ... and a peer that long to read the last of it. */
+/** How long the peer has to read the remaining data after a graceful close. */
 const LINGER_MS = 1_000;
-/** How a client of TLS begins (RFC 8446, 5.1). */
+/** The first two bytes that a TLS client sends (RFC 8446, section 5.1). */
 const TLS_HANDSHAKE = 22;
 const TLS_VERSION = 3;
 
@@ -32,25 +32,25 @@ export interface SocketOwner {
   readonly env: Env;
   readonly local: HandshakeLocal;
   readonly frameBytesMax: number;
-  /** Of the length before a handshake message. */
+  /** The size of the length prefix of a handshake message. */
   readonly handshakeLengthBytes: 2 | 4;
-  /** Our own attempt to reach that node, while it is under way. */
+  /** Returns the outbound socket to that node, if an attempt is in progress. */
   dialledTo(node: string): NodeSocket | undefined;
   onSpoke(socket: NodeSocket): void;
-  /** Inbound: it says to be `socket.node`. `socket.decide` follows. */
+  /** An inbound socket claims to be `socket.node`. The owner must respond with `socket.decide`. */
   onClaimed(socket: NodeSocket): void;
   onYielded(socket: NodeSocket): void;
-  /** The handshake is over; frames follow at once. */
+  /** The peer has authenticated. Frames may follow immediately. */
   onProved(socket: NodeSocket, peer: HandshakePeer): void;
-  /** Exactly once, unless the owner dropped it. `error` when there is more to say than the reason. */
+  /** Called exactly once, unless the owner dropped the socket. `error` has the details of a failure, if any. */
   onEnded(socket: NodeSocket, reason: string, error: QuorateError | null): void;
-  /** The socket is closed, whoever closed it. */
+  /** The underlying connection has been closed by either side. */
   onGone(socket: NodeSocket): void;
 }
 
-/** Takes over when the handshake is over. */
+/** Receives the socket's events after the handshake. */
 export interface SocketUser {
-  /** A frame without its length; empty for a tick. */
+  /** Receives a frame without its length prefix. A tick is an empty frame. */
   onFrame(frame: Uint8Array): void;
   onDrain(): void;
 }
@@ -62,7 +62,7 @@ type SocketState =
 
 export class NodeSocket implements ConnectionEvents {
   readonly id: number;
-  /** Known from the beginning when dialled, from the first message on when accepted. */
+  /** The peer's name. For an inbound socket, it is null until the first message arrives. */
   node: string | null;
   readonly dialled: boolean;
   receivedBytes = 0;
@@ -70,7 +70,7 @@ export class NodeSocket implements ConnectionEvents {
   user: SocketUser | null = null;
   readonly #owner: SocketOwner;
   readonly #challenge: number;
-  /** The owner's, with the nonce of this handshake. */
+  /** The owner's identity, with the nonce of this handshake appended to the hello. */
   readonly #local: HandshakeLocal;
   readonly #parser: FrameParser;
   #connection: Connection | null = null;
@@ -80,7 +80,7 @@ export class NodeSocket implements ConnectionEvents {
   #ended = false;
   #hasWaited = false;
 
-  /** @param node the node to dial, or null for an accepted connection. */
+  /** @param node The node to dial, or null for an accepted connection. */
   constructor(id: number, node: string | null, owner: SocketOwner) {
     this.id = id;
     this.node = node;
@@ -108,7 +108,7 @@ export class NodeSocket implements ConnectionEvents {
     return this.#connection;
   }
 
-  /** False when there can be no connection: what the application's `resolve` gave may be anything. */
+  /** Returns false if the address is invalid. It may come from the application's `resolve` function. */
   dial(transport: Transport, address: Address): boolean {
     try {
       this.attach(transport.dial(address, this));
@@ -119,7 +119,7 @@ export class NodeSocket implements ConnectionEvents {
     }
   }
 
-  /** The address is known and the connection on its way, or it was accepted. */
+  /** Attaches the underlying connection, which was either accepted or is being dialed. */
   attach(connection: Connection): void {
     this.#connection = connection;
     if (this.#ended) connection.destroy();
@@ -162,7 +162,7 @@ export class NodeSocket implements ConnectionEvents {
     this.#owner.onGone(this);
   }
 
-  /** What the set of nodes says about who claims to be `node`. */
+  /** Applies the node set's verdict on the name that the peer claims. */
   decide(verdict: Verdict): void {
     if (this.#state.side !== 'acceptor') return;
     const step = decideAcceptor(this.#state.handshake, verdict, this.#local, this.#challenge);
@@ -188,11 +188,11 @@ export class NodeSocket implements ConnectionEvents {
     this.#end(reason, error);
   }
 
-  /** Ends the socket without calling the owner. What is to be sent is still sent. */
+  /** Ends the socket without calling the owner. Queued data is still sent. */
   drop(): void {
     this.#ended = true;
     this.#timer?.cancel();
-    // one that is still being made would wait for that, for minutes
+    // A graceful close would wait for a pending TCP connect, which can take minutes.
     if (this.dialled && !this.#isOpen) this.#connection?.destroy();
     else this.#close(this.proved ? LINGER_MS : 0);
   }
@@ -202,8 +202,13 @@ export class NodeSocket implements ConnectionEvents {
   }
 
   /**
-   * Of proofs that cross, each side would take the other's, and drop the socket that the other has just taken. So the
-   * greater name waits for the answer to its own; not for long, as it may have dialled a stranger.
+   * Postpones an inbound digest while this node awaits the `ack` on its own connection to the same peer. Otherwise:
+   *
+   * 1. Both nodes send their digests at the same time, on different sockets.
+   * 2. Each node accepts the inbound socket and drops its outbound socket.
+   * 3. Each has then dropped the socket that the other accepted.
+   *
+   * Only the node with the greater name waits. The wait is short, because that node may have dialed an impostor.
    */
   #waitsForOwn(body: Uint8Array): boolean {
     if (this.#hasWaited || this.#state.side !== 'acceptor' || this.#state.handshake.phase !== 'reply') return false;
@@ -264,7 +269,7 @@ export class NodeSocket implements ConnectionEvents {
     }
   }
 
-  /** Something whole came: the set-up timer starts anew. */
+  /** Restarts the setup timer, which happens after each complete handshake message. */
   #progress(): void {
     this.#timer?.cancel();
     this.#timer = setPatience(this.#owner.env, SETUP_TIMEOUT_MS, () => {

@@ -1,13 +1,14 @@
 /**
- * What goes out on one established connection. Signals are encoded straight into one buffer, and the buffer is given to
- * the socket once per turn of the event loop (or when 64 KiB are full): many small messages cost one system call.
+ * The sending side of one established connection. Signals are encoded directly into a buffer, which is written to the
+ * socket once per event loop turn or when it reaches 64 KiB. Many small messages therefore cost one system call.
  *
- * A frame, with the flag FRAGMENTS agreed: `<<Length:32, 131, 68, 0, Control, Payload>>`; without it `<<Length:32, 112,
- * 131, Control, 131, Payload>>`. Messages over 64 KiB go out in parts when that was agreed, with others between them:
- * OTP takes a long time without a whole frame for death. Their order is the part queue's.
+ * With the FRAGMENTS flag, a frame is `<<Length:32, 131, 68, 0, Control, Payload>>`. Without it, a frame is
+ * `<<Length:32, 112, 131, Control, 131, Payload>>`. With the flag, messages over 64 KiB are fragmented and interleaved
+ * with other frames, because OTP considers a peer dead if no complete frame arrives for a long time. `FragmentQueue`
+ * determines the order.
  *
- * Nothing is dropped while the connection is to last. `send` answers false over the high-water mark, and the
- * sender should await `drained`. Parts that wait count for large messages only: a small one passes them.
+ * Nothing is dropped unless the connection ends. Above the high-water mark, `send` returns false and the sender should
+ * await `drained`. Queued fragments do not count against small messages that can overtake them.
  */
 import {
   encodeSignal,
@@ -29,9 +30,9 @@ import { PartQueue, type EncodedSignal, type PartSink } from './part-queue.ts';
 
 const FLUSH_BYTES = 65_536;
 const BUFFER_BYTES = 131_072;
-/** A buffer that a large frame made grow beyond this is not kept. */
+/** The buffer is replaced if a large frame has grown it beyond this size. */
 const BUFFER_KEPT_BYTES = 1_048_576;
-/** No further parts while more than this waits in the socket: room for others between them. */
+/** No more fragments are written while the socket buffers this many bytes, so that other frames can be interleaved. */
 const PARTS_WINDOW_BYTES = 262_144;
 
 const VERSION = 131;
@@ -42,29 +43,31 @@ const TICK = new Uint8Array(4);
 export interface OutboxOptions {
   readonly connection: Connection;
   readonly env: Env;
-  /** FRAGMENTS was agreed. */
+  /** Whether the FRAGMENTS flag was negotiated. */
   readonly fragments: boolean;
-  /** The peer is of our kind: it gets what goes along with messages. */
+  /** Whether to send trace contexts. Only quorate nodes understand them. */
   readonly contexts: boolean;
   readonly highWaterBytes: number;
-  /** What nodes take of messages that are not whole yet. */
+  /** The total size of incomplete messages that the peer is assumed to accept. */
   readonly frameBytesMax: number;
-  /** When more than this waits, the other side does not read: `onOverload` is called, and the connection should end. */
+  /** When more than this many bytes are unsent, `onOverload` is called and should close the connection. */
   readonly backlogBytesMax: number;
   readonly onOverload: () => void;
 }
 
-/** Who waits until there is room: in the socket, or, when that has room, for what goes out in parts too. */
+/** A sender that waits for the socket to drain, and optionally for the queued fragments as well. */
 interface Waiter {
   readonly forParts: boolean;
   readonly resolve: () => void;
 }
 
-/** A socket tells that it has drained only after it has held about so much. */
+/** A socket emits `drain` only if it has buffered about this many bytes. */
 const DRAIN_BYTES = 64 * 1024;
 
 export class Outbox {
-  /** Bytes given to the socket so far, ticks not counted: an idle connection gets one at every look. */
+  /**
+   * The number of bytes written to the socket. Ticks are excluded, so an idle connection gets a tick at every check.
+   */
   sentBytes = 0;
   readonly #options: OutboxOptions;
   readonly #parts: PartQueue;
@@ -76,12 +79,12 @@ export class Outbox {
   #writer = new TermWriter(BUFFER_BYTES);
   #scheduled = false;
   #closed = false;
-  /** Its end takes a turn, in which gigabytes more could be sent: they are not taken. */
+  /** Closing an overloaded connection takes one event loop turn. Signals are discarded meanwhile, to bound memory. */
   #isOverloaded = false;
-  /** The writer has half a frame: what runs now is a getter in its term, and what that sends goes behind it. */
+  /** True while a frame is half written. Signals that a getter in the message sends meanwhile wait in `#nested`. */
   #isWriting = false;
   readonly #nested: EncodedMessage[] = [];
-  /** What waited in the socket when it was last looked at. */
+  /** The number of bytes that the socket had buffered at the last check. */
   #behindBytes = 0;
   #waiters: Waiter[] = [];
 
@@ -90,12 +93,12 @@ export class Outbox {
     this.#parts = new PartQueue(options.frameBytesMax);
   }
 
-  /** All that is not with the system yet. */
+  /** The number of bytes that have not been passed to the operating system yet. */
   get pendingBytes(): number {
     return this.#options.connection.bufferedBytes + this.#parts.bytes + this.#writer.position;
   }
 
-  /** @throws `not_sendable`; nothing has been sent then. */
+  /** @throws `not_sendable`. In that case nothing is sent. */
   send(signal: Signal): boolean {
     if (this.#closed || this.#isOverloaded) return this.#closed;
     if (this.#isWriting) return this.#nested.push(encodeSignal(signal)) > 0;
@@ -132,28 +135,27 @@ export class Outbox {
     return this.#endFrame(start);
   }
 
-  /** The same for a signal that was encoded elsewhere; both parts without version byte. */
+  /** Like `send`, for a control tuple and payload that are already encoded, without version bytes. */
   sendEncoded(encoded: Uint8Array, payload: Uint8Array | null): boolean {
     return this.sendAs(encoded, this.#options.contexts ? encoded : withoutContext(encoded), payload);
   }
 
-  /** Only `original` is read: another form may have a term in it that is too deep there. */
+  /** Sends `control`, but decodes `original` to find the sender. A rewritten form may embed a term that is too deep. */
   protected sendAs(original: Uint8Array, control: Uint8Array, payload: Uint8Array | null): boolean {
     if (this.#closed || this.#isOverloaded) return this.#closed;
     if (!this.#mustQueue(control.length + (payload?.length ?? 0))) return this.#writeFrame(control, payload);
     return this.#queue({ control, payload, sender: senderOf(readControl(new TermReader(original)).signal) });
   }
 
-  /** A sign of life; not needed while something waits to be sent. */
+  /** Sends a heartbeat, unless other data is already waiting to be sent. */
   tick(): void {
     if (this.#closed || this.#writer.position > 0 || this.#options.connection.bufferedBytes > 0) return;
     this.#options.connection.write(TICK);
   }
 
   /**
-   * Resolves when no more than half of the high-water mark waits, or the connection has ended. Who is held up by a
-   * large message waits for what goes out in parts; small messages pass between the parts, and who sends them waits for
-   * the socket only.
+   * Resolves when the unsent data has dropped to half of the high-water mark, or the connection has ended. If the
+   * socket itself is over the mark, queued fragments are ignored, because small messages overtake them.
    */
   drained(): Promise<void> {
     const { highWaterBytes } = this.#options;
@@ -170,14 +172,14 @@ export class Outbox {
     this.#give();
   }
 
-  /** The socket has taken everything. */
+  /** Called when the socket's buffer is empty. */
   onDrain(): void {
     if (this.#closed) return;
     if (this.#parts.idle) this.#settle();
     else this.flush();
   }
 
-  /** Gives everything to the socket, parts included, and takes nothing any more. */
+  /** Writes everything to the socket, including queued fragments, and accepts no more signals. */
   end(): void {
     if (this.#closed) return;
     while (!this.#parts.idle) this.#parts.round(this.#sink);
@@ -185,7 +187,7 @@ export class Outbox {
     this.drop();
   }
 
-  /** Takes nothing any more. */
+  /** Accepts no more signals, and leaves unwritten data unsent. */
   drop(): void {
     this.#closed = true;
     for (const { resolve } of this.#waiters.splice(0)) resolve();
@@ -207,7 +209,7 @@ export class Outbox {
     }
   }
 
-  /** Puts the length in front, and sees that it will be sent. */
+  /** Fills in the length prefix, and writes the buffer or schedules the write. */
   #endFrame(start: number): boolean {
     const { buffer, position } = this.#writer;
     const size = position - start - 4;
@@ -244,7 +246,7 @@ export class Outbox {
     return this.#options.fragments && (size > PART_BYTES || !this.#parts.idle);
   }
 
-  /** A frame that was written already goes to the part queue instead. */
+  /** Moves the frame that was just encoded from the buffer to the fragment queue. */
   #takeBack(start: number, controlEnd: number, sender: string | null): boolean {
     const writer = this.#writer;
     const control = copyOf(writer.buffer, start + 7, controlEnd);
@@ -264,7 +266,6 @@ export class Outbox {
     return this.pendingBytes <= this.#options.highWaterBytes;
   }
 
-  /** Hands the buffer to the socket. */
   #give(): void {
     const writer = this.#writer;
     if (writer.position > 0) {
@@ -286,7 +287,7 @@ export class Outbox {
     return this.#options.connection.bufferedBytes + this.#writer.position < PARTS_WINDOW_BYTES;
   }
 
-  /** What waits before the next small message. */
+  /** The number of unsent bytes that precede the next small message. */
   get #frontBytes(): number {
     return this.#options.connection.bufferedBytes + this.#writer.position;
   }
@@ -297,7 +298,7 @@ export class Outbox {
     this.#options.onOverload();
   }
 
-  /** Looks at what waits: wakes senders, or gives up. */
+  /** Checks the backlog, and either wakes waiting senders or reports an overload. */
   #settle(): void {
     const { connection, highWaterBytes } = this.#options;
     this.#behindBytes = connection.bufferedBytes;
@@ -310,12 +311,12 @@ export class Outbox {
   }
 }
 
-/** Key of the process that a signal is from, or null. */
+/** Returns the key of the sending process, or null if the signal does not identify it. */
 function senderOf(signal: Signal): string | null {
   return 'from' in signal && isPid(signal.from) ? signal.from.key : null;
 }
 
-/** A real copy: the `slice` of a Buffer would be a view. */
+/** `slice` cannot be used, because it returns a view for a Buffer. */
 function copyOf(bytes: Uint8Array, start: number, end: number): Uint8Array {
   return new Uint8Array(bytes.subarray(start, end));
 }
@@ -325,7 +326,7 @@ export class OlderOutbox extends Outbox {
   readonly #flags: bigint;
   readonly #onAnswer: (signal: Signal) => void;
 
-  /** @param onAnswer takes what the peer would answer if it understood */
+  /** @param onAnswer Receives the replies that are generated locally for signals that the peer does not support. */
   constructor(options: OutboxOptions, flags: bigint, onAnswer: (signal: Signal) => void) {
     super(options);
     this.#flags = flags;

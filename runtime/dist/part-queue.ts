@@ -1,29 +1,30 @@
 /**
- * The order of what goes out while large messages go out in parts. Pure.
+ * Orders outgoing signals while large messages are being sent in fragments. It does no I/O.
  *
- * Every large message is a stream of parts; each round sends one part of each stream, and ordinary frames go between.
- * No more streams are under way than the other side puts together at a time; the next begin when these are done. What a
- * process sends after its large message waits behind that stream, because signals between two processes keep their
- * order. A signal whose sender cannot be told (a DOWN by name, a spawn reply, an old SEND) must not overtake anything:
- * while streams are under way it and everything after it wait until all are done.
+ * - Each large message is a stream of fragments. A round sends one fragment of each stream, and ordinary frames are
+ *   sent between rounds.
+ * - Streams start only as far as the peer can reassemble them concurrently.
+ * - Later signals from the same process wait behind its stream, which preserves the order between two processes.
+ * - A signal without a known sender (a DOWN for a name, a spawn reply, a legacy SEND) is a barrier. It waits until all
+ *   streams are done, and so does every signal after it.
  */
 
 import { PART_BYTES, splitFragments } from '../codec/fragments.ts';
 import type { Fragment } from '../codec/fragments.ts';
 import { Fifo } from '../fifo.ts';
 
-/** As many messages at a time go out in parts; a peer of ours takes four times as many. */
+/** The maximum number of concurrent streams. A quorate peer accepts four times as many. */
 const STREAMS_MAX = 1024;
 
-/** A signal in bytes: the control tuple and its payload, both without a version byte. */
+/** An encoded control tuple and payload, without version bytes. */
 export interface EncodedSignal {
   readonly control: Uint8Array;
   readonly payload: Uint8Array | null;
-  /** Key of the sending process, null when it cannot be told. */
+  /** The key of the sending process, or null if it is unknown. */
   readonly sender: string | null;
 }
 
-/** Where a round puts what may go out, in this order. */
+/** Receives the output of a round, in the order in which it must be sent. */
 export interface PartSink {
   onPart(part: Fragment): void;
   onSignal(signal: EncodedSignal): void;
@@ -38,28 +39,28 @@ interface Stream {
 }
 
 export class PartQueue {
-  /** Bytes that wait here. */
+  /** The number of queued bytes. */
   bytes = 0;
-  /** By sender: each has one at most. */
+  /** The streams by sender. Each sender has at most one. */
   readonly #streams = new Map<string | null, Stream>();
-  /** Of those that have begun. They are the first ones. */
+  /** The number and total size of the streams that have started. They come first in `#streams`. */
   #begun = 0;
   #begunBytes = 0;
   readonly #begunBytesMax: number;
   #barrier: Fifo<EncodedSignal> | null = null;
   #sequence = 0n;
 
-  /** @param begunBytesMax what a peer takes of messages that are not whole yet: others begin when these are done */
+  /** @param begunBytesMax The total size of incomplete messages that the peer accepts. */
   constructor(begunBytesMax: number = Infinity) {
     this.#begunBytesMax = begunBytesMax;
   }
 
-  /** Nothing waits; small signals need not be shown to `admit`. */
+  /** Whether the queue is empty. If so, small signals can bypass `admit`. */
   get idle(): boolean {
     return this.#streams.size === 0;
   }
 
-  /** True: the signal waits here now. False: nothing stands in its way, send it as an ordinary frame. */
+  /** Returns true if the signal was queued, or false if the caller should send it as an ordinary frame. */
   admit(signal: EncodedSignal): boolean {
     const { payload } = signal;
     if (this.#barrier !== null) return this.#wait(this.#barrier, signal);
@@ -75,7 +76,7 @@ export class PartQueue {
     return true;
   }
 
-  /** One part of each stream, and what became free by the last part of one. */
+  /** Emits one fragment of each stream, and then the signals that waited behind the streams that finished. */
   round(sink: PartSink): void {
     const finished: Stream[] = [];
     for (const stream of this.#streams.values()) {
@@ -91,7 +92,7 @@ export class PartQueue {
       this.#begun -= 1;
       this.#begunBytes -= bytes;
     }
-    // What waited behind a stream was sent before a barrier that stands now, and goes out before it.
+    // Signals that waited behind a stream are older than the current barrier, so they must not be held by it.
     const barrier = this.#barrier;
     this.#barrier = null;
     for (const stream of finished) this.#releaseBehind(stream, sink);
@@ -107,7 +108,7 @@ export class PartQueue {
     return true;
   }
 
-  /** Up to the sender's next large signal: the rest waits behind that as it is, and is not looked at. */
+  /** Releases a sender's signals up to its next large message. The rest of the queue moves behind that message. */
   #releaseBehind({ sender, behind }: Stream, sink: PartSink): void {
     while (behind.first !== undefined) {
       this.#releaseFirst(behind, sink);
@@ -116,7 +117,7 @@ export class PartQueue {
     }
   }
 
-  /** Likewise, up to what is the next barrier. */
+  /** Releases the signals behind a barrier, up to the next barrier. */
   #releaseBarrier(waiting: Fifo<EncodedSignal>, sink: PartSink): void {
     while (waiting.first !== undefined) {
       const isBarred = this.#barrier !== null || (waiting.first.sender === null && this.#streams.size > 0);

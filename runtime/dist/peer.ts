@@ -1,23 +1,23 @@
 /**
- * The life of one established connection, as far as silence goes: when to tick, when to give it up. Pure: counters and
- * times come in. Source: kernel(6) `net_ticktime`, distribution protocol guide on ticks.
+ * Failure detection for one connection, as pure functions of byte counters and time. Source: `net_ticktime` in OTP's
+ * kernel documentation.
  *
- * The connection is looked at four times per tick time. Nothing sent since the last look: send a tick. Nothing
- * received, not one byte, for a whole tick time: the peer is gone. What was received between two looks counts as
- * received at the later one, so a silent peer is given up after 1 to 1.25 tick times.
+ * A connection is checked at least four times per silence timeout. If nothing was sent since the last check, a tick
+ * (heartbeat) is sent. If nothing was received for the whole timeout, the peer is considered dead. Bytes count as
+ * received at the next check, so detection takes 1 to 1.25 timeouts.
  *
- * Nodes of Erlang have one tick time for all. Our own say for how long they may be silent (handshake-messages.ts), and
- * each is looked at as often as the shortest of these times asks for.
+ * Erlang nodes all share one timeout. Each quorate node announces its own in the handshake, and the shortest timeout
+ * determines the check interval.
  */
 
 export const CHECKS_PER_TICK_TIME = 4;
 
 export interface PeerLife {
-  /** For how long it may say nothing. */
+  /** How long the peer may be silent. */
   readonly silenceMs: number;
-  /** When it was last looked at. */
+  /** The time of the last check. */
   checkedAtMs: number;
-  /** At the last look at which bytes had come. */
+  /** The time of the last check that found new bytes. */
   heardAtMs: number;
   receivedBytes: number;
   sentBytes: number;
@@ -29,15 +29,16 @@ export function createPeerLife(silenceMs: number, nowMs: number): PeerLife {
   return { silenceMs, checkedAtMs: nowMs, heardAtMs: nowMs, receivedBytes: 0, sentBytes: 0 };
 }
 
-/** How often to call `checkPeer` where this node owes a sign of life, or a peer does, within that time. */
+/** Returns the interval at which to call `checkPeer` for a given silence timeout. */
 export function checkIntervalMs(silenceMs: number): number {
   return silenceMs / CHECKS_PER_TICK_TIME;
 }
 
 /**
- * A look at the peer, as there is one every `intervalMs`.
+ * Performs one check, and returns whether to send a tick or to disconnect. Call it every `intervalMs`.
  *
- * @param receivedBytes all bytes ever received, @param sentBytes all bytes ever given to the socket.
+ * @param receivedBytes The total number of bytes received.
+ * @param sentBytes The total number of bytes written to the socket.
  */
 export function checkPeer(
   peer: PeerLife,
@@ -48,8 +49,8 @@ export function checkPeer(
 ): PeerVerdict {
   const { silenceMs } = peer;
   if (receivedBytes !== peer.receivedBytes) peer.heardAtMs = nowMs;
-  // This look is late because we were held up ourselves (a blocked loop, a laptop that slept): what the peer
-  // sent meanwhile has not been read yet. It gets one more interval.
+  // This check is late because this node was paused, for example by a blocked event loop. The peer's data may not have
+  // been read yet, so the peer gets one more interval.
   else if (nowMs - peer.checkedAtMs > 2 * intervalMs) {
     peer.heardAtMs = Math.max(peer.heardAtMs, nowMs - silenceMs + intervalMs);
   }

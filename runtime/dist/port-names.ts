@@ -15,23 +15,29 @@ const MACHINE_IN_NAME = /^quorate-\d+-([\da-f]{8})_\w+@/;
 
 let ownTag: string | undefined;
 
-/** `id` tells apart nodes that use the same address one after the other. */
+/** `id` distinguishes nodes that use the same address one after the other. */
 export function nameOfAddress({ host, port }: Address, id?: string): string {
   return `quorate-${port}${id === undefined ? '' : `-${id}`}@${host}`;
 }
 
-/** Whether the name has an id. Such a node lives as long as one OS process, and gets its cookie from a shared place. */
+/**
+ * Whether the name has an id. Such a node lives only as long as one OS process, and reads its cookie from shared
+ * storage.
+ */
 export function isTransientName(name: string): boolean {
   return /^quorate-\d+-\w+@/.test(name);
 }
 
-/** Returns null for any other name. */
+/** Returns the address in a node name, or null if the name contains no port. */
 export function addressInName(name: string): Address | null {
   const [, port, host] = PORT_NAME.exec(name) ?? [];
   return host === undefined || Number(port) > 65_535 ? null : { host, port: Number(port) };
 }
 
-/** Processes with different tags do not share a loopback interface. Clones of a machine may have the same tag. */
+/**
+ * Identifies this loopback interface. OS processes with different tags cannot reach each other over loopback. Clones of
+ * a machine may have the same tag.
+ */
 export function machineTag(): string {
   return (ownTag ??= createHash('sha256').update(describeLoopback()).digest('hex').slice(0, 8));
 }

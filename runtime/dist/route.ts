@@ -1,6 +1,4 @@
-/**
- * The way to one node: its connection when there is one, and what waits for it until then, in order.
- */
+/** The route to one node. It holds the connection, or queues signals in order until there is one. */
 import { encodeSignal, type EncodedMessage } from '../codec/control.ts';
 import type { Established } from './connection.ts';
 import type { Atom } from '../term/atom.ts';
@@ -9,7 +7,7 @@ import type { Signal } from '../term/signal.ts';
 export class Route {
   readonly node: Atom;
   established: Established | null = null;
-  /** Bytes that wait for a connection. */
+  /** The number of bytes queued until a connection exists. */
   waitingBytes = 0;
   #waiting: EncodedMessage[] = [];
   #connects: ((up: boolean) => void)[] = [];
@@ -19,18 +17,18 @@ export class Route {
     this.node = node;
   }
 
-  /** Bytes that wait, for a connection or in it. */
+  /** The number of unsent bytes, either in this queue or in the connection. */
   get pendingBytes(): number {
     return this.established?.outbox.pendingBytes ?? this.waitingBytes;
   }
 
-  /** Nothing depends on this object any more. */
+  /** Whether the route has no connection, signals or waiters, and can be discarded. */
   get isIdle(): boolean {
     return this.established === null && this.#waiting.length === 0 && this.#connects.length === 0;
   }
 
   /**
-   * Keeps a signal as it is now until there is a connection.
+   * Encodes a signal now, and queues it until there is a connection.
    *
    * @throws `not_sendable`
    */
@@ -49,14 +47,14 @@ export class Route {
     return new Promise((resolve) => this.#connects.push(resolve));
   }
 
-  /** Resolves when there is a connection that is drained, or none any more. */
+  /** Resolves when the connection has drained, or when it has failed or ended. */
   drained(): Promise<void> {
     if (this.established !== null) return this.established.outbox.drained();
     if (this.#waiting.length === 0) return Promise.resolve();
     return new Promise((resolve) => this.#drains.push(resolve));
   }
 
-  /** Sends what waited, before anything else can be sent. */
+  /** Adopts a new connection. The queued signals are sent first, which preserves their order. */
   open(established: Established): void {
     const { outbox } = established;
     for (const { control, payload } of this.#waiting) outbox.sendEncoded(control, payload);
@@ -66,13 +64,13 @@ export class Route {
     for (const resolve of this.#connects.splice(0)) resolve(true);
   }
 
-  /** The connection is gone. */
+  /** Detaches a connection that has ended. */
   close(): void {
     this.established?.outbox.drop();
     this.established = null;
   }
 
-  /** There will be no connection: what waited is lost. */
+  /** Discards the queued signals after a failed connection attempt. */
   giveUp(): void {
     this.#clear();
     for (const resolve of this.#drains.splice(0)) resolve();

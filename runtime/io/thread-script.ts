@@ -1,5 +1,5 @@
 /**
- * The program of the I/O thread. It runs one synchronous `fs` call per message and answers in order.
+ * The source code of the I/O thread. It runs one synchronous `fs` call per message and replies in order.
  *
  * It is a string because the thread must start wherever the library runs: a bundled application has no file to load,
  * and a loader such as tsx would otherwise start once more. All logic that can live elsewhere is in typed modules.

@@ -1,30 +1,35 @@
 /**
- * Atoms: interned names. Two atoms of the same name are the same object, so `===` compares them.
+ * Atoms are interned names. Two atoms with the same name are the same object, so `===` compares them.
  *
- * They are held weakly: names that arrive from other nodes do not stay in memory for ever, as they
- * would with `Symbol.for`. Four names are JavaScript values already and never an Atom:
- * `true`, `false`, `undefined`, and `nil` (which is `null`).
+ * Unlike `Symbol.for`, the table holds atoms weakly, so names from other nodes do not stay in memory forever. Four
+ * names map to JavaScript values instead of an `Atom`: `true`, `false`, `undefined` and `nil` (which is `null`).
  */
 import { plainText } from '../plain-text.ts';
 import { showAs } from './show.ts';
 import { runtimeError } from '../errors.ts';
 
-/** Longest name, in characters (code points), as on the BEAM. */
+/** The maximum length of an atom in code points, as in Erlang. */
 export const ATOM_CHARACTERS_MAX = 255;
 
-/** Only `atom()` makes one. */
+/**
+ * An Erlang atom: a named constant, similar to a symbol, that can be sent in messages. Create atoms with `atom(name)`
+ * and compare them with `===`.
+ */
 export class Atom<N extends string = string> {
   readonly name: N;
   #bytes: Uint8Array | undefined;
 
-  /** @internal use `atom(name)` */
+  /** Use `atom(name)` instead. @internal */
   constructor(name: N) {
     this.name = name;
-    // all share it, and a deep merge of a peer's data would write into it
+    // Atoms are shared, and a deep merge of data from a peer could otherwise modify one.
     Object.freeze(this);
   }
 
-  /** It is encoded once. The bytes are written unchecked: so they are private, where no data gets to. @internal */
+  /**
+   * Returns the cached encoding. The cache is a private field because the encoder writes it without validation.
+   * @internal
+   */
   static encoded(atom: Atom, encode: (name: string) => Uint8Array): Uint8Array {
     const own = #bytes in (atom as object) ? atom : nameAtom(atom.name);
     return (own.#bytes ??= encode(own.name));
@@ -39,7 +44,7 @@ export class Atom<N extends string = string> {
   }
 }
 
-/** What `atom(name)` is for a given name: the four that JavaScript has are its own values. */
+/** The return type of `atom(name)`: `Atom<N>`, or the JavaScript value for `true`, `false`, `undefined` and `nil`. */
 export type AtomOf<N extends string> = N extends 'true'
   ? true
   : N extends 'false'
@@ -50,7 +55,7 @@ export type AtomOf<N extends string> = N extends 'true'
         ? null
         : Atom<N>;
 
-/** The same for any name. */
+/** The return type of `atom(name)` when the name is not known at compile time. */
 export type AtomValue = Atom | boolean | null | undefined;
 
 const OWN_VALUES: readonly string[] = ['true', 'false', 'undefined', 'nil'];
@@ -61,14 +66,14 @@ const finished = new FinalizationRegistry<string>((name) => {
 });
 
 /**
- * The atom of that name. `atom('true')`, `atom('false')`, `atom('undefined')` and `atom('nil')` are the
- * JavaScript values `true`, `false`, `undefined` and `null`.
+ * Returns the atom with the given name. `atom('true')`, `atom('false')`, `atom('undefined')` and `atom('nil')` return
+ * the JavaScript values `true`, `false`, `undefined` and `null`.
  *
  * ```ts
  * send(worker, tuple(atom('add'), 1));
  * ```
  *
- * @throws `badarg` when the name has more than 255 characters or is not well-formed Unicode.
+ * @throws `badarg` if the name has more than 255 characters or is not well-formed Unicode.
  */
 export function atom<const N extends string>(name: N): AtomOf<N> {
   const known = interned.get(name)?.deref();
@@ -87,46 +92,50 @@ export function atom<const N extends string>(name: N): AtomOf<N> {
   }
 }
 
-/** An atom that cannot be one of the four JavaScript values, for example a node name. */
+/**
+ * Like `atom`, but throws `badarg` for the four names that map to JavaScript values. Use it for names of nodes and
+ * processes.
+ */
 export function nameAtom<const N extends string>(name: N): Atom<N> {
   const made = atom(name as string) as unknown;
   if (!(made instanceof Atom)) throw runtimeError('reserved_atom', { name });
   return made as Atom<N>;
 }
 
-/** Would `atom` hold no more names for it? No atom is made. @internal */
+/** Whether `atom(name)` would return an existing value rather than intern a new atom. @internal */
 export function isKnownAtom(name: string): boolean {
   return interned.has(name) || OWN_VALUES.includes(name);
 }
 
-/** Would `atom` take it? No atom is made. @internal */
+/** Whether `atom` would accept the name. It creates no atom. @internal */
 export function isAtomName(name: string): boolean {
   return refusalOf(name) === null;
 }
 
-/** Would `nameAtom` take it? No atom is made. */
+/** Whether `nameAtom` would accept the name. It creates no atom. */
 export function canBeName(name: string): boolean {
   return !OWN_VALUES.includes(name) && isAtomName(name);
 }
 
-/** How many names are held now. */
+/** Returns the number of atoms that are currently interned. */
 export function internedAtomCount(): number {
   return interned.size;
 }
 
 /**
- * True for an atom, but for the four that are JavaScript values.
+ * Returns whether the value is an `Atom`. It is false for `true`, `false`, `undefined` and `null`, although Erlang sees
+ * those values as atoms.
  *
  * ```ts
  * isAtom(atom('ok')); // true
  * ```
  */
 export function isAtom(value: unknown): value is Atom {
-  // as `isPid`
+  // See `isPid` for the reason behind the three checks.
   return value instanceof Atom && value.constructor === Atom && Object.getPrototypeOf(value) === Atom.prototype;
 }
 
-/** An atom as Erlang would print it: quoted when it has to be. */
+/** Formats an atom as Erlang prints it, with quotes if it needs them. */
 export function describeAtomName(name: string): string {
   if (/^[a-z][a-zA-Z0-9_@]*$/.test(name)) return name;
   return `'${plainText(name.replace(/[\\']/g, '\\$&'), Infinity)}'`;

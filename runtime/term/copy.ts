@@ -1,8 +1,9 @@
 /**
- * The copy that a send between processes of one thread makes: what the receiver gets is what it would have got over the
- * wire, so that it does not matter where a process runs. Immutable terms are shared; the rest is copied in depth.
+ * Copies a message for a send within one thread. The receiver gets the same value that it would get over the network,
+ * so it does not matter where a process runs. Immutable terms are shared, and everything else is copied deeply.
  *
- * Like the encoder it keeps no path and no ancestors; `assertSendable` explains a refusal.
+ * For speed, the copy tracks neither its path nor the ancestors of a value. `assertSendable` locates the problem after
+ * a value has been refused.
  */
 import { hasCode } from '../errors.ts';
 import { isAtom, isAtomName } from './atom.ts';
@@ -17,7 +18,7 @@ import { setField } from './set-field.ts';
 import { Tuple } from './tuple.ts';
 
 /**
- * A copy that shares nothing that can change. `root` names the value in the error's path.
+ * Returns a copy that shares no mutable state with the value. `root` names the value in the error's path.
  *
  * @throws `not_sendable`
  */
@@ -32,12 +33,15 @@ export function copyTerm(value: unknown, root = 'message'): unknown {
   }
 }
 
-/** Of what is sent later inside of a tuple, as a cast is: it is refused now if that makes it too deep. @internal */
+/**
+ * Copies a value that will later be sent inside a tuple, such as a cast. The extra level counts toward the depth limit.
+ * @internal
+ */
 export function copyInner(value: unknown): unknown {
   try {
     return (copyTerm([value]) as unknown[])[0];
   } catch (error) {
-    assertSendable(value, 'message'); // names the place as the caller knows it
+    assertSendable(value, 'message'); // Reports the path without the wrapper, if the value itself is at fault.
     throw error;
   }
 }
@@ -57,7 +61,7 @@ function copyPrimitive(value: unknown, root: string): unknown {
   return value;
 }
 
-/** A deep value without cycles. */
+/** Copies a deeply nested value that `assertSendable` has found to be free of cycles. */
 function copyDeep(value: object, root: string): unknown {
   try {
     return copyObject(value, DEPTH_MAX);
@@ -148,7 +152,7 @@ function copyOther(value: object, left: number): unknown {
   }
 }
 
-/** A struct without fields is an empty map on the wire, and so an empty object. */
+/** A struct without fields is an empty map on the wire, so it arrives as an empty object. */
 function copyStruct(value: object, left: number): object {
   const copy = copyFields(value, emptyStruct(), left);
   for (const key in copy) if (!isAtomName(key)) throw REFUSED;
@@ -159,13 +163,13 @@ function copyMap(map: ReadonlyMap<unknown, unknown>, left: number): Map<unknown,
   if (left === 0) throw TOO_DEEP;
   const copy = new Map<unknown, unknown>();
   const keyLeft = Math.min(left - 1, KEY_DEPTH_MAX);
-  // a Map would make 0 of -0
+  // A Map would turn the key -0 into 0.
   const copyKey = (key: unknown): unknown => {
     const copied = copyValue(key, keyLeft);
     return Object.is(copied, -0) ? new Float(-0) : copied;
   };
   for (const [key, item] of map) copy.set(copyKey(key), copyValue(item, left - 1));
-  // Last, because now the keys are known to be free of cycles; and of the copy, which has to be sendable itself.
+  // This check comes last because it requires keys without cycles. It uses the copy, which must be sendable too.
   if (copy.size < map.size || hasEqualKeys(copy)) throw REFUSED;
   return copy;
 }
@@ -184,7 +188,7 @@ function copyError(error: Error, left: number): Error {
   return rebuildError({ ...fields, cause: copyValue(fields.cause, left - 1), own });
 }
 
-/** An improper list whose tail is a list is a list; without elements it is its tail. */
+/** As on the wire, a tail that is a list is merged into the list, and a list without elements becomes its tail. */
 function copyImproperList(list: ImproperList, left: number): unknown {
   if (left === 0) throw TOO_DEEP;
   const elements = copyList(list.elements, left - 1);
@@ -201,7 +205,7 @@ function copyTypedArray(array: TypedArray): TypedArray {
   return new Class(new Uint8Array(new Uint8Array(array.buffer, array.byteOffset, array.byteLength)).buffer);
 }
 
-/** One that is not whole is a float without saying so. */
+/** As on the wire, the `Float` wrapper survives only if the bare number would be encoded as an integer. */
 function copyFloat(float: Float): unknown {
   const { value } = float;
   return Number.isSafeInteger(value) && !Object.is(value, -0) ? float : value;

@@ -1,6 +1,6 @@
 /**
- * Any value on one line, as JavaScript would write it: `{ a: [1, "two"] }`. For messages and logs that people read;
- * what has no notation of its own there is shown as `describeTerm` does. Never throws, and cuts what is long or deep.
+ * Formats any value on one line in JavaScript notation, such as `{ a: [1, "two"] }`, for errors and logs. Values
+ * without a JavaScript notation use `describeTerm`. It never throws, and it truncates long or deeply nested values.
  */
 import { isAtom } from './atom.ts';
 import { beginningOf, describeTerm, firstNames, showItems, showSafely } from './describe.ts';
@@ -9,12 +9,12 @@ import { kindOf } from './kind.ts';
 const DEPTH_SHOWN_MAX = 12;
 const CHARACTERS_MAX = 2000;
 
-/** At most about `charactersMax` characters; what is cut ends in `...`. */
+/** Returns at most `charactersMax` characters. Truncated output ends in `...`. */
 export function describeValue(value: unknown, charactersMax: number = CHARACTERS_MAX): string {
   return showSafely(() => describe(value, DEPTH_SHOWN_MAX), charactersMax);
 }
 
-/** As `String`, for quoting what others have sent: that throws for `{ toString: 1 }`, and has no end. */
+/** A safe `String` for untrusted terms. `String` itself throws for `{ toString: 1 }` and has no length limit. */
 export function textOf(term: unknown): string {
   const isWords = isAtom(term) || (typeof term === 'string' && term.length <= CHARACTERS_MAX);
   return isWords ? String(term) : describeValue(term, 200);

@@ -1,6 +1,7 @@
 /**
- * Any value on one line, as Erlang would write it: `{ok, #{<<"a">> => [1, 2.0]}}`. For messages, logs and crash
- * reports, so it never throws, cuts what is long or deep, and shows things that are no terms in angle brackets.
+ * Formats any value on one line in Erlang notation, such as `{ok, #{<<"a">> => [1, 2.0]}}`, for errors, logs and crash
+ * reports. It never throws, truncates long or deeply nested values, and shows values that are not terms in angle
+ * brackets.
  */
 import { describeAtomName, type Atom } from './atom.ts';
 import { kindOf, typedArrayName, type TypedArray } from './kind.ts';
@@ -12,15 +13,15 @@ const ITEMS_SHOWN_MAX = 100;
 const DECIMAL_MAX = 1n << 4096n;
 const BITS_SHOWN_MAX = 65_536;
 
-/** A term as text, at most about `charactersMax` characters of it; what is cut ends in `...`. */
+/** Returns at most `charactersMax` characters. Truncated output ends in `...`. */
 export function describeTerm(value: unknown, charactersMax = 2000): string {
   return showSafely(() => describe(value, DEPTH_SHOWN_MAX), charactersMax);
 }
 
-/** How many more characters are shown, at most. What a peer has sent is not looked at any further than that. */
+/** The remaining output length. Traversal stops when it runs out, which bounds the work for a huge term from a peer. */
 let room = 0;
 
-/** What `show` makes of a value, which may throw for one that people wrote: cut as `describeTerm` says. */
+/** Calls `show` and truncates its result. If `show` throws, for example in a getter, it returns a placeholder. */
 export function showSafely(show: () => string, charactersMax: number): string {
   const before = room;
   room = charactersMax;
@@ -34,12 +35,12 @@ export function showSafely(show: () => string, charactersMax: number): string {
   return text.length <= charactersMax ? text : `${text.slice(0, Math.max(0, charactersMax - 3))}...`;
 }
 
-/** Inside `showSafely`: as much of a text as there is room for, and a little more. */
+/** Truncates a string to just over the remaining output length. Call it only inside `showSafely`. */
 export function beginningOf(text: string): string {
   return text.slice(0, Math.max(0, room) + 1);
 }
 
-/** Inside `showSafely`: the first ones, as far as there is room. */
+/** Formats as many items as fit in the remaining output length. Call it only inside `showSafely`. */
 export function showItems<T>(values: Iterable<T>, show: (value: T) => string): string {
   const shown: string[] = [];
   for (const value of values) {
@@ -54,7 +55,10 @@ export function showItems<T>(values: Iterable<T>, show: (value: T) => string): s
 
 const wide: WeakMap<object, readonly string[]> = new WeakMap();
 
-/** For `showItems`. They cannot be had without all the others, so they are kept for as long as the object has them. */
+/**
+ * Returns the first keys of an object, for `showItems`. `Object.keys` always lists all keys, so the result for a large
+ * object is cached while it is still valid.
+ */
 export function firstNames(value: object): readonly string[] {
   const known = wide.get(value);
   if (known?.every((name) => Object.hasOwn(value, name)) === true) return known;
@@ -94,14 +98,14 @@ function describeNumber(value: number): string {
   return Number.isSafeInteger(value) && !Object.is(value, -0) ? String(value) : describeFloat(value);
 }
 
-/** Decimal digits of a large integer take time that grows with the square of their number; hexadecimal ones do not. */
+/** Large integers are shown in hexadecimal, because conversion to decimal takes quadratic time. */
 function describeBigint(value: bigint): string {
   if (BigInt.asIntN(BITS_SHOWN_MAX, value) !== value) return `<an integer of ${BITS_SHOWN_MAX} bits or more>`;
   const isLarge = value > DECIMAL_MAX || value < -DECIMAL_MAX;
   return isLarge ? `${value < 0n ? '-' : ''}16#${(value < 0n ? -value : value).toString(16)}` : String(value);
 }
 
-/** With a decimal point always, as Erlang has it. */
+/** Erlang's float syntax always has a decimal point. */
 function describeFloat(value: number): string {
   if (!Number.isFinite(value)) return describeNumber(value);
   const [mantissa = '', exponent] = (Object.is(value, -0) ? '-0' : String(value)).split('e');
@@ -174,7 +178,7 @@ function describeError({ name, message }: Error): string {
   return `<${beginningOf(String(name))}: ${beginningOf(String(message)).replace(/\s+/g, ' ')}>`;
 }
 
-/** The last byte with the bits that count, as a number. */
+/** The partial last byte is shown as `Value:Bits`. */
 function describeBits(value: BitString, left: number): string {
   const whole = value.bytes.subarray(0, -1);
   const last = (value.bytes.at(-1) ?? 0) >>> (8 - value.bits);

@@ -1,6 +1,6 @@
 /**
- * Equality of terms: true when a BEAM node would say `A =:= B`. So `1` equals `1n` and not `float(1)`, a string equals
- * its bytes, a Down equals the tuple that it is, and the order of a map's or a Set's entries does not matter.
+ * Term equality, as defined by Erlang's `=:=`. For example, `1` equals `1n` but not `float(1)`, a string equals its
+ * UTF-8 bytes, and a `Down` equals the tuple with the same elements. The order of entries in a Map or Set is ignored.
  */
 import { isAtom } from './atom.ts';
 import { isPlain, kindOf } from './kind.ts';
@@ -10,12 +10,12 @@ import { isPid, samePid } from './pid.ts';
 import { isRef, sameRef } from './ref.ts';
 import { Tuple } from './tuple.ts';
 
-/** For sendable terms: what cannot be sent equals only itself, and a cycle is not found. */
+/** Compares sendable terms. An unsendable value equals only itself, and cycles are not detected. */
 export function equalTerms(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a === 'object' && a !== null && typeof b === 'object' && b !== null) return equalObjects(a, b);
   if (isNumeric(a) && isNumeric(b)) return termKey(a) === termKey(b);
-  // A string and bytes, a number and a Float.
+  // An object can equal a primitive: bytes can equal a string, and a Float can equal a number.
   if (typeof a === 'object' || typeof b === 'object') return mayMix(a) && mayMix(b) && termKey(a) === termKey(b);
   return false;
 }

@@ -1,7 +1,7 @@
 /**
- * What of an Error travels: name, message, stack, cause, and those of its own fields that are plain data, such as
- * `code`, `errno` or `details`; what else hangs on it (sockets, functions, whole requests) stays behind. The class does
- * not travel, except for the language's own ones: match errors on `code` or `name`.
+ * Determines which parts of an Error are sent: its name, message, stack and cause, and its own fields that are plain
+ * data, such as `code` or `details`. Other fields, such as sockets and functions, are dropped. Only built-in error
+ * classes are preserved, so receivers should match on `code` or `name`.
  */
 import { kindOf } from './kind.ts';
 import { setField } from './set-field.ts';
@@ -11,13 +11,13 @@ export interface ErrorFields {
   readonly message: string;
   readonly stack: string | undefined;
   readonly cause: unknown;
-  /** Undefined when it has none. */
+  /** The error's own plain-data fields, or undefined if it has none. */
   readonly own: Readonly<Record<string, unknown>> | undefined;
 }
 
-/** What has a place of its own, and what would be no field. */
+/** The properties that are sent separately, and `__proto__`, which is never sent. */
 const NOT_OWN: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause', '__proto__']);
-/** A field with more values in it, or nested deeper, is taken for no plain data: it may be a graph with cycles. */
+/** A field that is larger or deeper than these limits is dropped, because it may be a graph with cycles. */
 const VALUES_MAX = 1000;
 const DEPTH_MAX = 12;
 
@@ -83,7 +83,7 @@ const nativeErrors: ReadonlyMap<string, ErrorConstructor> = new Map([
   ['URIError', URIError],
 ]);
 
-/** An Error with exactly these fields; its stack is the original's. */
+/** Creates an Error with exactly these fields, including the original stack. */
 export function rebuildError({ name, message, stack, cause, own = {} }: ErrorFields): Error {
   const Class = nativeErrors.get(name) ?? Error;
   const error = newErrorWithoutStack(Class, message);
@@ -95,7 +95,7 @@ export function rebuildError({ name, message, stack, cause, own = {} }: ErrorFie
   return error;
 }
 
-/** Walking the stack is most of an error's cost, and this stack would be thrown away. */
+/** Capturing a stack trace is most of the cost of an Error, and this one would be overwritten. */
 function newErrorWithoutStack(Class: ErrorConstructor, message: string): Error {
   const limit = Error.stackTraceLimit;
   Error.stackTraceLimit = 0;

@@ -1,30 +1,32 @@
-/**
- * Exit reasons: why a process ended. They are terms, compared and never thrown. The well-known ones
- * are Erlang's; their effect on linked processes is in `process/exit-rules.ts`.
- */
+/** Exit reasons say why a process exited. They are terms, which are compared rather than thrown. */
 import { nameAtom, type Atom } from './atom.ts';
 import { isTagged, isTuple, tuple2 } from './tuple.ts';
 
+/**
+ * The standard exit reasons of Erlang, as atoms. Any other sendable value can also be an exit reason. Source: the
+ * Erlang Reference Manual, "Processes".
+ */
 export const Exit: {
+  /** The process finished its work. Linked processes do not exit. */
   readonly normal: Atom<'normal'>;
+  /** A supervisor asked the process to stop. */
   readonly shutdown: Atom<'shutdown'>;
+  /** Forces a process to exit, even if it traps exits. */
   readonly kill: Atom<'kill'>;
+  /** The reason that links and monitors receive from a process that was sent `kill`. */
   readonly killed: Atom<'killed'>;
+  /** The process does not exist. */
   readonly noproc: Atom<'noproc'>;
+  /** The connection to the node of the process was lost or could not be made. */
   readonly noconnection: Atom<'noconnection'>;
+  /** An operation did not finish in time. */
   readonly timeout: Atom<'timeout'>;
 } = Object.freeze({
-  /** The process did what it was for. Does not end linked processes. */
   normal: nameAtom('normal'),
-  /** A supervisor asked it to stop. */
   shutdown: nameAtom('shutdown'),
-  /** The reason of an exit signal that cannot be trapped. */
   kill: nameAtom('kill'),
-  /** What others see of a process that got `kill`. */
   killed: nameAtom('killed'),
-  /** There was no such process. */
   noproc: nameAtom('noproc'),
-  /** The connection to its node was lost, or never made. */
   noconnection: nameAtom('noconnection'),
   timeout: nameAtom('timeout'),
 });
@@ -32,18 +34,19 @@ export const Exit: {
 const TYPED: ReadonlySet<unknown> = new Set(['normal', 'shutdown', 'kill']);
 
 /**
- * A reason as a person gives it: `'kill'` is `Exit.kill`. As strings these words would be bytes, which mean nothing to
- * anybody: a process that traps exits would not be killed by them. So too in `tuple('shutdown', why)`.
+ * Converts the strings `'normal'`, `'shutdown'` and `'kill'` to atoms, and likewise the tag of
+ * `tuple('shutdown', why)`. As strings they would have no special meaning, so `'kill'` would not kill a process that
+ * traps exits.
  */
 export function givenReason(given: unknown): unknown {
   if (isTuple(given) && given.length === 2 && given[0] === 'shutdown') return tuple2(Exit.shutdown, given[1]);
   return TYPED.has(given) ? nameAtom(given as string) : given;
 }
 
-/** Of `{thread_exit, Why}`. */
+/** The tag of the exit reason `{thread_exit, Why}`. */
 export const THREAD_EXIT: Atom = nameAtom('thread_exit');
 
-/** Is it one of those that the processes of a lost thread end with? */
+/** Whether the reason is one that processes exit with when their thread dies. */
 export function mayBeThreadEnd(reason: unknown): boolean {
   return reason === Exit.killed || isTagged(reason, THREAD_EXIT, 2);
 }

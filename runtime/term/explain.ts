@@ -1,7 +1,7 @@
 /**
- * What an exit reason says to people who write JavaScript. Reasons are terms, as Erlang's processes read them: `{Error,
- * Stack}` of a process that threw, and what behaviours wrap around it (supervisors/errors.ts). Here they are a
- * sentence, and the Error that it all began with.
+ * Turns an exit reason into a readable message and the Error that caused it. Reasons are terms in Erlang's conventions:
+ * `{Error, Stack}` for a process that threw, possibly wrapped by a behavior such as `GenServer`
+ * (supervisors/errors.ts).
  */
 import { nameAtom, type Atom } from './atom.ts';
 import { describeValue } from './describe-value.ts';
@@ -10,13 +10,13 @@ import { isTagged, isTuple } from './tuple.ts';
 
 export interface Explained {
   readonly text: string;
-  /** What was thrown, if it was an Error: of another process a copy, whose class may be lost. */
+  /** The thrown value, if it was an Error. An error from another process is a copy and may have lost its class. */
   readonly error: Error | undefined;
-  /** The exit reason of the process that failed first, without what others wrapped around it. */
+  /** The exit reason of the process that failed first, without the wrappers that other processes added. */
   readonly root: unknown;
 }
 
-/** What a reason says, if it is one that this function knows; `explain` is for the reasons within it. */
+/** Explains a reason, or returns undefined if it does not recognize it. `explain` handles nested reasons. */
 export type Explanation = (reason: unknown, explain: (inner: unknown) => Explained) => Explained | string | undefined;
 
 const EXIT: Atom = nameAtom('EXIT');
@@ -24,7 +24,7 @@ const NOCATCH: Atom = nameAtom('nocatch');
 const JS: Atom = nameAtom('js');
 const explanations: Explanation[] = [];
 
-/** For those who make behaviours of processes: they know what their reasons say. */
+/** Registers an explanation. Behaviors such as `GenServer` use it for the exit reasons that they define. */
 export function addExplanation(explanation: Explanation): void {
   explanations.push(explanation);
 }
@@ -48,9 +48,11 @@ export function explainReason(reason: unknown, levels = 10): Explained {
 }
 
 /**
- * The Error in an exit reason, such as that of a DOWN: what the process threw, or what made the start or the call fail
- * that it ended for. Undefined when it ended otherwise. It has the name, message, stack, cause and plain fields of what
- * was thrown; its class may be lost.
+ * Extracts the Error from an exit reason, such as that of a `Down` message. The result is the error that the process
+ * threw, or the error behind a failed start or call that made the process exit. Returns undefined if the reason
+ * contains no Error.
+ *
+ * The error has the name, message, stack, cause and plain-data fields of the original, but may have lost its class.
  *
  * ```ts
  * const down = await self.receive(isDown(self.monitor(worker)));
@@ -61,7 +63,7 @@ export function errorOf(reason: unknown): Error | undefined {
   return explainReason(reason).error;
 }
 
-/** Whether a process of ours ended with that reason because something was thrown that nobody caught: `{Why, Stack}`. */
+/** Whether the reason is the `{Why, Stack}` of a JavaScript process that exited because of an uncaught exception. */
 export function isThrown(reason: unknown): boolean {
   if (!isTuple(reason) || reason.length !== 2) return false;
   const stack = isTuple(reason[1]) ? undefined : (reason[1] as readonly unknown[] | undefined);
@@ -69,7 +71,7 @@ export function isThrown(reason: unknown): boolean {
   return stack.length === 0 ? reason[0] instanceof Error : isTagged(stack[0], JS, 4);
 }
 
-/** As people call it: without quotes. */
+/** Formats a name for a message. Strings are not quoted. */
 export function nameOf(value: unknown): string {
   return typeof value === 'string' ? value : describeValue(value);
 }

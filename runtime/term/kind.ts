@@ -1,9 +1,11 @@
 /**
- * What sort of term an object is. One answer for everybody who walks terms: the encoder, the copy for local sends,
- * comparison, description and the search for what cannot be sent.
+ * Classifies objects as terms. A term is a value that processes can send.
  *
- * Subclasses of built-in containers and of Error travel as the built-in; instances of other classes are refused. The
- * built-ins are recognised by their internal slots, so that objects of another realm (a REPL's, a vm context's) count.
+ * - The encoder, the local copy, comparison, formatting and validation all use this classification, so they agree on
+ *   what can be sent.
+ * - Subclasses of Error and of built-in containers are sent as the built-in type. Instances of other classes are
+ *   refused.
+ * - Built-in types are recognized by their internal slots, so objects from another realm, such as a `vm` context, work.
  */
 import { types } from 'node:util';
 import { Atom } from './atom.ts';
@@ -51,7 +53,7 @@ export type TypedArray =
 
 type TypedArrayClass = new (buffer: ArrayBuffer) => TypedArray;
 
-/** The typed arrays that travel as `{'$js', array, Kind, Bytes}`, little-endian. */
+/** The typed arrays that are encoded as `{'$js', array, Kind, Bytes}`, in little-endian byte order. */
 export const typedArrayClasses: ReadonlyMap<string, TypedArrayClass> = new Map<string, TypedArrayClass>([
   ['Int8Array', Int8Array],
   ['Uint8ClampedArray', Uint8ClampedArray],
@@ -76,8 +78,9 @@ const typedArrayNameOf = Object.getOwnPropertyDescriptor(
 )?.get as () => unknown;
 
 /**
- * By the prototype itself, never by `instanceof`: `Object.assign({}, message)` makes an heir of whatever the sender has
- * put under `__proto__`, with fields of the sender's choice, and the fields of these are written unchecked.
+ * The library's own classes, matched by exact prototype because the encoder trusts their fields. `instanceof` would be
+ * unsafe: if a peer sends a pid under the key `__proto__`, then `Object.assign({}, message)` creates an object that
+ * inherits from that pid and has fields of the peer's choice.
  */
 const OWN_KINDS: ReadonlyMap<unknown, ObjectKind> = new Map<unknown, ObjectKind>([
   [Atom.prototype, 'atom'],
@@ -105,7 +108,7 @@ export function kindOf(value: object): ObjectKind {
   return isPlain(value) ? 'object' : (builtInKind(value) ?? 'refused');
 }
 
-/** True for an object literal, of any realm, and for one without a prototype. */
+/** Whether the value is an object literal from any realm, or an object without a prototype. */
 export function isPlain(value: object): boolean {
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (prototype === Object.prototype || prototype === null) return true;
@@ -124,7 +127,7 @@ function builtInKind(value: object): ObjectKind | undefined {
   return undefined;
 }
 
-/** A closure's bytes begin with tag 112 and their own size; anything else would cost a connection. */
+/** An encoded closure starts with tag 112 and its size. Anything else would make the receiver close the connection. */
 function isFunBytes(bytes: Uint8Array): boolean {
   if (!types.isUint8Array(bytes) || bytes.length < 5 || bytes[0] !== 112) return false;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

@@ -1,8 +1,8 @@
 /**
- * Keys of Maps. Two keys that are different in JavaScript may be the same term at a BEAM node (`1` and `1n`, a string
- * and its bytes, two equal pids); a map with both would cost the whole connection, so it is refused.
+ * Compares Map keys as Erlang does. Keys that differ in JavaScript can be the same term, such as `1` and `1n`, a string
+ * and its bytes, or two objects for one pid. Such a Map is refused, because the receiver would close the connection.
  *
- * `termKey` gives terms that are equal there (`=:=`) the same string, and different ones different strings.
+ * `termKey` returns the same string for two terms exactly if they are equal in Erlang (`=:=`).
  */
 import { createHash } from 'node:crypto';
 import { isAtom, type Atom } from './atom.ts';
@@ -21,27 +21,27 @@ import {
 import type { Pid } from './pid.ts';
 import type { Ref } from './ref.ts';
 
-/**
- * Deepest nesting inside of a key, on the wire. Keys are compared by their text, which costs their size at each level.
- */
+/** The maximum nesting depth of a key on the wire. Comparing keys costs time proportional to size times depth. */
 export const KEY_DEPTH_MAX = 66;
 
-/** The engine hashes a longer text by its length alone. */
+/** V8 hashes longer strings by their length only, so they collide in a Map. */
 export const HASHED_CHARACTERS_MAX = 16_383;
 const CHARACTERS_MAX = 1024;
 
-/** True when two keys of the map would be one key at a BEAM node. */
+/** Whether two keys of the map are the same term in Erlang. */
 export function hasEqualKeys(map: ReadonlyMap<unknown, unknown>): boolean {
   if (map.size < 2 || !hasObjectKey(map)) return false;
   return new Set(Array.from(map.keys(), termKey)).size < map.size;
 }
 
-/** A long text as its digest: long ones in one Map cost their square, and nested ones their size at each level. */
+/**
+ * Replaces a long key with its hash. Long keys would collide in a Map, and would be copied at each level of nesting.
+ */
 export function shortened(key: string): string {
   return key.length <= CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'utf16le').digest('hex')}`;
 }
 
-/** Strings, numbers and atoms are equal there only if they are here. */
+/** Only bigints and objects other than atoms can be equal in Erlang while they differ in JavaScript. */
 function hasObjectKey(map: ReadonlyMap<unknown, unknown>): boolean {
   for (const key of map.keys()) {
     if (typeof key === 'bigint') return true;
@@ -51,8 +51,8 @@ function hasObjectKey(map: ReadonlyMap<unknown, unknown>): boolean {
 }
 
 /**
- * True for a Map that would come back as something else if it were sent as a bare map: an empty one, one with only
- * strings as keys (a plain object), one with only atoms as keys (a struct).
+ * Whether a Map needs the `$js` wrapper to decode as a Map again. A bare map decodes as a plain object if it is empty
+ * or has only string keys, and as a struct if it has only atom keys.
  */
 export function needsMark(map: ReadonlyMap<unknown, unknown>): boolean {
   let strings = 0;
@@ -69,7 +69,7 @@ function isAtomValue(key: unknown): boolean {
   return key === null || key === undefined || typeof key === 'boolean' || isAtom(key);
 }
 
-/** Recursive: only for sendable terms. */
+/** The value must be sendable, because the recursion does not detect cycles. */
 export function termKey(value: unknown): string {
   return shortened(wholeKey(value));
 }
@@ -92,7 +92,7 @@ function wholeKey(value: unknown): string {
   }
 }
 
-/** In hexadecimal: the decimal digits of a large integer take time that grows with the square of their number. */
+/** Large integers use hexadecimal, because conversion to decimal takes quadratic time. */
 function bigintKey(value: bigint): string {
   const isSafe = value <= Number.MAX_SAFE_INTEGER && value >= Number.MIN_SAFE_INTEGER;
   return isSafe ? `i${value}` : `i16#${value.toString(16)}`;
@@ -119,7 +119,7 @@ function atomKey(name: string): string {
   return `a${name.length}:${name}`;
 }
 
-/** Joined by so many: a text that is put together part by part takes ten times its length. */
+/** Parts are joined in batches of this size. Appending each part would build a rope that takes ten times the memory. */
 const PARTS_MAX = 4096;
 
 function listKey(mark: string, items: Iterable<unknown>, tail = ''): string {
@@ -216,7 +216,7 @@ function bytesOf(array: TypedArray): Uint8Array {
   return new Uint8Array(array.buffer, array.byteOffset, array.byteLength);
 }
 
-/** A tail that is a list, proper or not, goes on in it. */
+/** A tail that is a proper or improper list is merged into the list. */
 function improperKey({ elements, tail }: ImproperList): string {
   if (elements.length === 0) return termKey(tail);
   if (Array.isArray(tail) && kindOf(tail) === 'list') return listKey('l(', [...elements, ...tail]);

@@ -1,12 +1,12 @@
 /**
- * What only processes of one node can give each other: code, or the name of code that is to run.
+ * Wraps a value that only processes of the same node may send, such as code or the name of code to run.
  *
- * Between threads it travels like any term; a function in it stays behind. Whatever came from another node is decoded
- * without: there the bare value arrives. So a process that gets one knows that its own node sent it, whatever the rest
- * of the message says.
+ * The wrapper survives between threads, although functions inside it are dropped. Input from another node decodes to
+ * the bare value. A process that receives a `NodeLocal` therefore knows that its own node sent it, whatever the rest of
+ * the message claims.
  */
 export class NodeLocal {
-  /** Shared with the receiver on the same thread: nobody may change it any more. */
+  /** It must not be modified after sending, because a receiver on the same thread gets it without a copy. */
   readonly value: unknown;
 
   constructor(value: unknown) {

@@ -1,12 +1,13 @@
 /**
- * Terms of the BEAM that JavaScript has no use for but must hand on unchanged: ports, funs, bitstrings
- * that are not whole bytes, improper lists; and `Float`, a number that stays a float.
+ * Erlang terms that have no JavaScript equivalent but must survive a round trip: ports, funs, bitstrings, improper
+ * lists, whole-number floats and maps with atom keys.
  */
 import type { Atom } from './atom.ts';
 import { setField } from './set-field.ts';
 
+/** The identifier of an Erlang port, such as an open socket or file on a BEAM node. It can only be passed on. */
 export class Port {
-  /** `node` as terms have it. */
+  /** The node name as an atom. */
   readonly nodeAtom: Atom;
   readonly id: bigint;
   readonly creation: number;
@@ -16,7 +17,7 @@ export class Port {
     this.creation = creation;
   }
 
-  /** The name of the node that opened it. */
+  /** The name of the node that opened the port. */
   get node(): string {
     return this.nodeAtom.name;
   }
@@ -26,7 +27,9 @@ export class Port {
   }
 }
 
-/** A closure of another runtime: its encoded bytes, tag included. */
+/**
+ * An Erlang closure. It cannot be called from JavaScript, only passed on. `bytes` is its encoding, including the tag.
+ */
 export class Fun {
   readonly bytes: Uint8Array;
   constructor(bytes: Uint8Array) {
@@ -34,7 +37,7 @@ export class Fun {
   }
 }
 
-/** `fun M:F/A`. */
+/** A reference to an exported Erlang function: `fun Module:Function/Arity`. It cannot be called from JavaScript. */
 export class ExportFun {
   readonly module: Atom;
   readonly fn: Atom;
@@ -46,7 +49,10 @@ export class ExportFun {
   }
 }
 
-/** A bitstring whose last byte has only `bits` (1 to 7) significant bits, the high ones. */
+/**
+ * An Erlang bitstring that is not a whole number of bytes. Only the highest `bits` bits (1 to 7) of the last byte
+ * count.
+ */
 export class BitString {
   readonly bytes: Uint8Array;
   readonly bits: number;
@@ -56,7 +62,7 @@ export class BitString {
   }
 }
 
-/** A copy of its bytes with zeros for the bits that do not count, as the BEAM has them. @internal */
+/** Returns a copy of the bytes with the unused bits set to zero, as on the BEAM. @internal */
 export function significantBytes(value: BitString): Uint8Array {
   const bytes = new Uint8Array(value.bytes);
   const last = bytes.length - 1;
@@ -64,7 +70,7 @@ export function significantBytes(value: BitString): Uint8Array {
   return bytes;
 }
 
-/** `[a, b | Tail]` with a tail that is not a list. */
+/** An Erlang list whose tail is not a list: `[a, b | Tail]`. */
 export class ImproperList {
   readonly elements: readonly unknown[];
   readonly tail: unknown;
@@ -74,7 +80,7 @@ export class ImproperList {
   }
 }
 
-/** A number that is a float on the wire even when it is whole. */
+/** A number that is sent as a float even if it is a whole number. Create one with `float`. */
 export class Float {
   readonly value: number;
   constructor(value: number) {
@@ -86,7 +92,8 @@ export class Float {
 }
 
 /**
- * Says that `value` must arrive as a float at an Erlang node: `float(1)` is `1.0`.
+ * Marks a number so that an Erlang node receives it as a float: `float(1)` is `1.0`. Otherwise safe integers are sent
+ * as Erlang integers.
  *
  * ```ts
  * send(worker, float(1));
@@ -106,8 +113,9 @@ class Struct {
 }
 
 /**
- * An object that is a map with *atom* keys at an Erlang node (`struct({ name: 'x' })` is `#{name => <<"x">>}`).
- * Only for keys that the program text fixes: atoms of the BEAM are never freed.
+ * Returns a shallow copy of `fields` that an Erlang node receives as a map with atom keys: `struct({ name: 'x' })` is
+ * `#{name => <<"x">>}`. A plain object has binary keys instead. Do not use it with dynamic keys, because the BEAM never
+ * frees atoms.
  *
  * ```ts
  * send(worker, struct({ name: 'anna' }));
@@ -115,13 +123,13 @@ class Struct {
  */
 export function struct<T extends object>(fields: T): T {
   const made = emptyStruct();
-  // or the assignment would set the prototype
+  // Without an own `__proto__` property, `Object.assign` would set the prototype.
   if (Object.hasOwn(Object(fields) as object, '__proto__')) setField(made, '__proto__', undefined);
   return Object.assign(made, fields);
 }
 
 /**
- * True for what `struct` made, also when it came from another node.
+ * Returns whether the value was created by `struct`, or was received as a map with atom keys.
  *
  * ```ts
  * const wasStruct = isStruct(message);
@@ -131,7 +139,7 @@ export function isStruct(value: unknown): value is Record<string, unknown> {
   return value instanceof Struct;
 }
 
-/** @internal an empty struct for the decoder to fill */
+/** Creates an empty struct for the decoder to fill. @internal */
 export function emptyStruct(): Record<string, unknown> {
   return new Struct() as unknown as Record<string, unknown>;
 }

@@ -1,11 +1,9 @@
 /**
- * Process identifiers. A pid is 64 bits of number (`id`, `serial`) with the node's name and its creation,
- * which tells incarnations of a node apart. Pids of other runtimes are opaque and go back bit for bit.
+ * Process identifiers. A pid consists of a 64-bit number (`id` and `serial`), the node's name, and the node's creation,
+ * which distinguishes its incarnations. Pids of Erlang nodes are opaque and are sent back unchanged.
  *
- * Pids made by this node carry the thread that the process lives on in the low bits of `serial`, so that
- * routing is a lookup: `serial = (count / 2^32) * 2^THREAD_BITS + thread`, `id = count mod 2^32`.
- *
- * Pids that were decoded are new objects: compare with `samePid` or `pid.equals`, never with `===`.
+ * The pids of this node store the thread of the process in the low bits of `serial`, so routing needs no search:
+ * `serial = (count / 2^32) * 2^THREAD_BITS + thread` and `id = count mod 2^32`.
  */
 import { showAs } from './show.ts';
 import type { Atom } from './atom.ts';
@@ -14,17 +12,24 @@ export const THREAD_BITS = 10;
 export const THREADS_MAX: number = 2 ** THREAD_BITS;
 const THREAD_MASK = THREADS_MAX - 1;
 
+/**
+ * The identifier of a process. It is valid on all nodes and can be sent in messages. Several objects can identify the
+ * same process, so compare pids with `equals` or by `key`, never with `===`.
+ */
 export class Pid {
-  /** `node` as terms have it. */
+  /** The node name as an atom. */
   readonly nodeAtom: Atom;
   readonly id: number;
   readonly serial: number;
+  /** Distinguishes incarnations of the node, so that a pid does not match a process after a restart. */
   readonly creation: number;
   #key: string | undefined;
-  /** Private, or Node would print the process, and all that it holds, with an uncaught error that has the pid. */
+  /**
+   * The field is private so that Node.js does not print the whole process with an uncaught error that contains the pid.
+   */
   #target: object | null = null;
 
-  /** @internal processes are made by `spawn`, pids of others by the decoder */
+  /** Only `spawn` and the decoder create pids. @internal */
   constructor(node: Atom, id: number, serial: number, creation: number) {
     this.nodeAtom = node;
     this.id = id;
@@ -32,7 +37,7 @@ export class Pid {
     this.creation = creation;
   }
 
-  /** The live process of this thread that the pid names, or null; set by its scheduler. @internal */
+  /** The live process on this thread that has this pid, or null. The scheduler sets it. @internal */
   get target(): object | null {
     return this.#target;
   }
@@ -47,11 +52,12 @@ export class Pid {
     return this.nodeAtom.name;
   }
 
-  /** One string per process, for use as a key. */
+  /** A string that is unique to the process, for use as a Map key. */
   get key(): string {
     return (this.#key ??= `${this.node}|${this.creation}|${this.serial}|${this.id}`);
   }
 
+  /** Returns whether `other` is a pid of the same process. */
   equals(other: unknown): boolean {
     return isPid(other) && samePid(this, other);
   }
@@ -66,44 +72,45 @@ export class Pid {
 }
 
 /**
- * True for the pid of a process, whatever node it is on.
+ * Returns whether the value is a pid, on any node. It does not check that the process is alive.
  *
  * ```ts
  * if (isPid(message)) send(message, 'hello');
  * ```
  */
 export function isPid(value: unknown): value is Pid {
-  // The last decides (see kind.ts). After the others the engine knows the shape, and it costs nothing.
+  // Only the prototype check is needed (see kind.ts). The first two checks tell V8 the object's shape, which makes it
+  // free.
   return value instanceof Pid && value.constructor === Pid && Object.getPrototypeOf(value) === Pid.prototype;
 }
 
-/** Whether both name the same process: there may be several objects for one. */
+/** Whether two pid objects identify the same process. */
 export function samePid(a: Pid, b: Pid): boolean {
   return a === b || (a.id === b.id && a.serial === b.serial && a.creation === b.creation && a.nodeAtom === b.nodeAtom);
 }
 
-/** The thread a pid of this node lives on. Meaningless for pids of other nodes. */
+/** Returns the thread of a local pid. The result is meaningless for pids of other nodes. */
 export function pidThread(pid: Pid): number {
   return pid.serial & THREAD_MASK;
 }
 
-/** The running number of a pid of this node, within its thread. */
+/** Returns the sequence number of a local pid within its thread. */
 export function pidCount(pid: Pid): number {
   return pidCountOf(pid.id, pid.serial);
 }
 
-/** The same from the pid's two numbers. @internal */
+/** Like `pidCount`, given the two numbers of the pid. @internal */
 export function pidCountOf(id: number, serial: number): number {
   return Math.floor(serial / THREADS_MAX) * 2 ** 32 + id;
 }
 
-/** The pid number `count` (up to 2^53) of a thread. @internal */
+/** Creates the pid with the sequence number `count` (up to 2^53) on a thread. @internal */
 export function makePid(node: Atom, creation: number, thread: number, count: number): Pid {
   if (count < 0x1_0000_0000) return new Pid(node, count, thread, creation);
   return new Pid(node, count >>> 0, Math.floor(count / 2 ** 32) * THREADS_MAX + thread, creation);
 }
 
-/** A pid that nobody has, for what is sent from outside of any process of that thread. @internal */
+/** Returns a pid that no process has. It is the sender of signals that are sent from outside any process. @internal */
 export function nobodyOf(at: { readonly nodeName: Atom; readonly creation: number; readonly thread: number }): Pid {
   return makePid(at.nodeName, at.creation, at.thread, 0);
 }

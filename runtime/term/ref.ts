@@ -1,7 +1,7 @@
 /**
- * References: unique for the life of a cluster. Ours have three 32-bit words: a counter in the first two,
- * and in the third 22 random bits and the thread that made it, so that an alias finds its way home.
- * References of other runtimes have one to five words, are opaque and go back bit for bit.
+ * References are identifiers that are unique across the cluster. A quorate reference has three 32-bit words. The first
+ * two are a counter. The third holds 22 random bits and the creating thread, so that messages to an alias can be
+ * routed. References of Erlang nodes have one to five words, are opaque, and are sent back unchanged.
  */
 import { showAs } from './show.ts';
 import type { Atom } from './atom.ts';
@@ -9,20 +9,24 @@ import { THREADS_MAX } from './pid.ts';
 
 export const REF_WORDS_MAX = 5;
 
+/**
+ * A unique identifier, such as that of a monitor, an alias or a timer. Create one with `makeRef`. Several objects can
+ * represent the same reference, so compare references with `equals` or by `key`, never with `===`.
+ */
 export class Ref {
-  /** `node` as terms have it. */
+  /** The node name as an atom. */
   readonly nodeAtom: Atom;
   readonly creation: number;
-  /** The words as on the wire, most significant last; the first three inline, others in `more`. */
+  /** The least significant word. The first three words are separate fields, and any others are in `more`. */
   readonly word0: number;
   readonly word1: number;
   readonly word2: number;
-  /** How many words there are: 1 to 5. */
+  /** The number of words, from 1 to 5. */
   readonly size: number;
   readonly more: readonly number[] | null;
   #key: string | undefined;
 
-  /** @internal use `makeRef()` */
+  /** Use `makeRef()` instead. @internal */
   constructor(node: Atom, creation: number, words: readonly number[]);
   constructor(node: Atom, creation: number, word0: number, word1: number, word2: number);
   constructor(node: Atom, creation: number, first: number | readonly number[], word1 = 0, word2 = 0) {
@@ -43,20 +47,22 @@ export class Ref {
     }
   }
 
-  /** The name of the node that made it. */
+  /** The name of the node that created the reference. */
   get node(): string {
     return this.nodeAtom.name;
   }
 
+  /** All 32-bit words of the reference, least significant first. */
   get words(): readonly number[] {
     return [this.word0, this.word1, this.word2, ...(this.more ?? [])].slice(0, this.size);
   }
 
-  /** One string per reference, for use as a key. */
+  /** A string that is unique to the reference, for use as a Map key. */
   get key(): string {
     return (this.#key ??= createKey(this));
   }
 
+  /** Returns whether `other` is the same reference. */
   equals(other: unknown): boolean {
     return isRef(other) && sameRef(this, other);
   }
@@ -72,24 +78,24 @@ export class Ref {
 
 function createKey(ref: Ref): string {
   const { nodeAtom: node, creation, size } = ref;
-  // Nearly all have three words; a list made of them would cost more than the rest of a monitor.
+  // Fast path: nearly all references have three words, and building an array would dominate the cost of a monitor.
   const words = size === 3 ? `${ref.word0}.${ref.word1}.${ref.word2}` : ref.words.join('.');
   return `${node.name}|${creation}|${words}`;
 }
 
 /**
- * True for a reference: of a monitor, an alias, a timer.
+ * Returns whether the value is a reference, such as that of a monitor, an alias or a timer.
  *
  * ```ts
  * if (isRef(message)) self.demonitor(message);
  * ```
  */
 export function isRef(value: unknown): value is Ref {
-  // as `isPid`
+  // See `isPid` for the reason behind the three checks.
   return value instanceof Ref && value.constructor === Ref && Object.getPrototypeOf(value) === Ref.prototype;
 }
 
-/** Whether both are the same reference: there may be several objects for one. */
+/** Whether two objects represent the same reference. */
 export function sameRef(a: Ref, b: Ref): boolean {
   if (a === b) return true;
   if (a.word0 !== b.word0 || a.word1 !== b.word1 || a.word2 !== b.word2) return false;
@@ -97,7 +103,7 @@ export function sameRef(a: Ref, b: Ref): boolean {
   return a.more === null || a.more.every((word, i) => word === b.more?.[i]);
 }
 
-/** The thread of this node that made a reference. Meaningless for references of other nodes. */
+/** Returns the thread that created a local reference. The result is meaningless for references of other nodes. */
 export function refThread(ref: Ref): number {
   return ref.word2 & (THREADS_MAX - 1);
 }

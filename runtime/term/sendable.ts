@@ -1,10 +1,10 @@
 /**
- * What can be sent, and where in a value the first thing is that cannot. The encoder and the local copy are quick and
- * keep no path; when they meet something odd they ask here, so both refuse the same values with the same words.
+ * Checks whether a value can be sent, and locates the first part that cannot. The encoder and the local copy do not
+ * track paths. They call this slower check when they meet a problem, so both report the same errors.
  *
- * Refused: functions, symbols, cycles, instances of other classes, Maps with keys that are one key at a BEAM node, and
- * nesting deeper than a decoder takes. Levels are counted as it does, those of the wire, on which some values nest
- * twice: what a process could receive it can send on.
+ * These values are refused: functions, symbols, cycles, instances of unknown classes, Maps with keys that are equal in
+ * Erlang, and nesting beyond the decoder's limit. Depth is counted in wire levels, where some values take two, so a
+ * process can forward anything that it has received.
  */
 import { isAtomName, type Atom } from './atom.ts';
 import { NotSendableError } from '../errors.ts';
@@ -14,49 +14,54 @@ import { kindOf } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from './map-keys.ts';
 import type { ImproperList } from './opaque.ts';
 
-/** Deepest nesting of containers on the wire that is sent, and accepted. */
+/** The maximum nesting depth on the wire, for both sending and receiving. */
 export const DEPTH_MAX = 1100;
-/** From this depth on a value is looked through for cycles, and its levels are counted, before it is walked further. */
+/** A value that is nested deeper than this is checked for cycles and depth before it is encoded or copied. */
 export const DEPTH_BEFORE_CHECK = 32;
 
-/** Characters of a key in a path. */
+/** The maximum length of a key in an error's path. */
 const KEY_SHOWN_MAX = 300;
 
-/** Classes of terms: of these names, one that is not known is of another copy of this library. */
+/** An unknown class with one of these names comes from another copy of the library. */
 const OURS: ReadonlySet<string> = new Set(['Atom', 'Pid', 'Ref']);
 
-/** Thrown inside a quick walk and caught at its root; never seen by callers. @internal */
+/**
+ * Aborts the encoder or the copy at an unsendable value. It is caught internally and never reaches callers. @internal
+ */
 export const REFUSED: Error = new Error('refused');
-/** The same for depth. @internal */
+/** Like `REFUSED`, for a value that is nested too deeply. @internal */
 export const TOO_DEEP: Error = new Error('too deep');
 
-/** @throws `not_sendable` with the path of the first thing that cannot be sent. `root` names the value. */
+/** @throws `not_sendable` with the path of the first unsendable part. `root` names the value in that path. */
 export function assertSendable(value: unknown, root: string): void {
   new Search(root).run(value);
 }
 
-/** For a value that was refused by a quick walk and passes here: it changes while it is read. @internal */
+/**
+ * The error for a value that was refused but then passed `assertSendable`, so it must have changed in between.
+ * @internal
+ */
 export function unstable(root: string): NotSendableError {
   return new NotSendableError('a value that changes while it is read', root);
 }
 
 /**
- * Is it the atom `$js` on the wire? Not by identity: a tuple that begins with a clone of it, and is not escaped, would
- * be read as one of our forms, a `NodeLocal` too. @internal
+ * Whether the value is encoded as the atom `$js`. An identity check would miss clones of the atom. A tuple that starts
+ * with a clone would then not be escaped, and could decode as any `$js` form, including a `NodeLocal`. @internal
  */
 export function isWrittenAsJs(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
-  // the fields first: this is asked for every tuple that is sent
+  // The cheap field checks come first, because this runs for every tuple that is sent.
   const { name, elements, tail } = value as Partial<Atom & ImproperList>;
   if (name === '$js' && kindOf(value) === 'atom') return true;
   return elements?.length === 0 && kindOf(value) === 'improperList' && isWrittenAsJs(tail);
 }
 
-/** Something in a container, and how the path goes on to it. */
+/** An element of a container, and the path segment that leads to it. */
 interface Child {
   readonly step: string;
   readonly value: unknown;
-  /** Levels that it may take at most, whatever is left. */
+  /** An additional depth limit for this element. */
   readonly levelsMax?: number;
 }
 
@@ -65,11 +70,11 @@ interface Entered {
   readonly value: object;
   readonly step: string;
   readonly children: Iterator<Child>;
-  /** Levels that are left inside. */
+  /** The remaining depth for the container's elements. */
   readonly left: number;
 }
 
-/** The walk through a value, with a stack of its own: this one may be deep where the program's is used already. */
+/** Traverses a value with an explicit stack, because the value may be too deep for the remaining call stack. */
 class Search {
   readonly #root: string;
   readonly #entered: Entered[] = [];
@@ -104,7 +109,7 @@ class Search {
   }
 
   #leave({ kind, value }: Entered): void {
-    // Last, because now the keys are known to be free of cycles.
+    // This check comes last because it requires keys that are free of cycles.
     const isMapWithEqualKeys = kind === 'map' && hasEqualKeys(value as ReadonlyMap<unknown, unknown>);
     if (isMapWithEqualKeys) this.#refuse('a Map with keys that are the same term', '');
     if (kind === 'struct') {
@@ -120,9 +125,7 @@ class Search {
   }
 }
 
-/**
- * How many levels of the wire a value takes: two where it goes in, or may be taken for, a tuple that begins with `$js`.
- */
+/** Returns the number of wire levels that a value takes. A value with a `$js` wrapper takes two. */
 function levelsOf(kind: string, value: object): number {
   switch (kind) {
     case 'tuple':

@@ -1,12 +1,12 @@
-/** Fields of objects that are built from what others sent, under any name. */
+/** Sets properties safely when their names come from untrusted input. */
 
 const DIGIT_0 = 48;
 const DIGIT_9 = 57;
-/** The engine makes room for that many numbered fields at once whatever their number is. */
+/** V8 allocates space for this many integer-keyed properties in any case. */
 const CLOSE_MAX = 16;
 const INDEX_MAX = 2 ** 32 - 2;
 
-/** An assignment to `__proto__` would set the prototype. */
+/** Defines an own property. A plain assignment to `__proto__` would set the prototype instead. */
 export function setField(target: Record<string, unknown>, key: string, value: unknown): void {
   const first = key.charCodeAt(0);
   if (first >= DIGIT_0 && first <= DIGIT_9 && isFarIndex(target, Number(key))) makeSparse(target);
@@ -18,14 +18,14 @@ export function setField(target: Record<string, unknown>, key: string, value: un
 }
 
 /**
- * The engine keeps fields that are named by numbers in an array, with room for all numbers below: `{ '1023': 1 }` takes
- * 12 KB, and has 16 bytes on the wire.
+ * Whether the index would leave a large gap. V8 stores integer-keyed properties in an array, so `{ '1023': 1 }` takes
+ * 12 KB in memory although it has 16 bytes on the wire.
  */
 function isFarIndex(target: object, index: number): boolean {
   return index > CLOSE_MAX && index <= INDEX_MAX && !Object.hasOwn(target, index - 1);
 }
 
-/** A number so large that no array has room turns it into a table, which it then stays. */
+/** Adding a huge index permanently switches the object's integer-keyed properties to V8's dictionary mode. */
 function makeSparse(target: Record<number, unknown>): void {
   if (Object.hasOwn(target, INDEX_MAX)) return;
   target[INDEX_MAX] = undefined;

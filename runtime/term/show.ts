@@ -1,4 +1,4 @@
-/** How console.log and the REPL print our objects. */
+/** Customizes how `console.log` and the REPL print terms. */
 const inspect = Symbol.for('nodejs.util.inspect.custom');
 
 export function showAs<T extends object>(prototype: T, show: (this: T) => string): void {

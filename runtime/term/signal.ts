@@ -1,18 +1,18 @@
 /**
- * Signals: the only way processes affect each other. One vocabulary for all floors: the rules between
- * processes of one thread, the batches between threads and the control messages between nodes.
- * Names and meaning follow the Erlang distribution protocol; between a pair they arrive in order.
+ * Signals are the only way in which processes affect each other. The same types are used within a thread, between
+ * threads and between nodes. Their names and meanings follow the Erlang distribution protocol. Signals from one process
+ * to another arrive in order.
  */
 import type { Atom } from './atom.ts';
 import { isPid, type Pid } from './pid.ts';
 import type { Ref } from './ref.ts';
 
-/** What may go along with a message, beside it: see process/tracing.ts. */
+/** The trace context that can accompany a message (see process/tracing.ts). */
 interface Followed {
   readonly context?: unknown;
 }
 
-/** A message to a pid. `from` is null when the sender is unknown (the old form on the wire). */
+/** A message to a pid. `from` is null for the legacy wire form, which has no sender. */
 export interface SendSignal extends Followed {
   readonly kind: 'send';
   readonly from: Pid | null;
@@ -20,7 +20,7 @@ export interface SendSignal extends Followed {
   readonly message: unknown;
 }
 
-/** A message to a name on a given node. */
+/** A message to a registered name on a given node. */
 export interface SendNameSignal extends Followed {
   readonly kind: 'sendName';
   readonly from: Pid;
@@ -28,7 +28,7 @@ export interface SendNameSignal extends Followed {
   readonly message: unknown;
 }
 
-/** A message to whoever made the alias and still has it. */
+/** A message to an alias. It reaches the process that created the alias, if the alias is still active. */
 export interface SendAliasSignal extends Followed {
   readonly kind: 'sendAlias';
   readonly from: Pid;
@@ -43,8 +43,8 @@ export interface LinkSignal {
 }
 
 /**
- * Ends a link; the other side acknowledges `id` before any later signal. `id` null: the old form, without
- * acknowledgement.
+ * Removes a link. The receiver acknowledges `id` before it sends any later signal. `id` is null in the legacy form,
+ * which is not acknowledged.
  */
 export interface UnlinkSignal {
   readonly kind: 'unlink';
@@ -60,7 +60,7 @@ export interface UnlinkAckSignal {
   readonly to: Pid;
 }
 
-/** A link broke: `from` ended. */
+/** The linked process `from` has exited. */
 export interface LinkExitSignal {
   readonly kind: 'linkExit';
   readonly from: Pid;
@@ -68,7 +68,7 @@ export interface LinkExitSignal {
   readonly reason: unknown;
 }
 
-/** `exit(to, reason)`. */
+/** The signal that `exit(to, reason)` sends. */
 export interface ExitSignal {
   readonly kind: 'exit';
   readonly from: Pid;
@@ -76,13 +76,13 @@ export interface ExitSignal {
   readonly reason: unknown;
 }
 
-/** `to` is a pid, or a name on the node that the signal goes to. */
+/** Starts a monitor. `to` is a pid, or a registered name on the receiving node. */
 export interface MonitorSignal {
   readonly kind: 'monitor';
   readonly from: Pid;
   readonly to: Pid | Atom;
   readonly ref: Ref;
-  /** Set between the threads of a node for the monitor of a call, which ends with the reply. */
+  /** Marks the monitor of a call, which ends with the reply. It is only set between the threads of one node. */
   readonly isCall?: true;
 }
 
@@ -93,7 +93,7 @@ export interface DemonitorSignal {
   readonly ref: Ref;
 }
 
-/** What was monitored ended; `from` is what the monitor was asked for, pid or name. */
+/** A monitored process has exited. `from` is the pid or name that the monitor was created with. */
 export interface DownSignal {
   readonly kind: 'down';
   readonly from: Pid | Atom;
@@ -102,7 +102,7 @@ export interface DownSignal {
   readonly reason: unknown;
 }
 
-/** Start `module:fn(...args)` there. Always answered by a spawnReply. */
+/** Asks the receiver to spawn `module:fn(...args)`. It is always answered with a `spawnReply`. */
 export interface SpawnRequestSignal {
   readonly kind: 'spawnRequest';
   readonly ref: Ref;
@@ -111,7 +111,7 @@ export interface SpawnRequestSignal {
   readonly module: Atom;
   readonly fn: Atom;
   readonly arity: number;
-  /** Erlang's option list, for example `[monitor, link]`, as decoded. */
+  /** The decoded Erlang option list, for example `[monitor, link]`. */
   readonly options: readonly unknown[];
   readonly args: unknown;
 }
@@ -126,7 +126,7 @@ export interface SpawnReplySignal {
   readonly result: Pid | Atom;
 }
 
-/** Accepted and ignored, as group leaders have no meaning here. */
+/** Accepted and ignored, because quorate has no group leaders. */
 export interface GroupLeaderSignal {
   readonly kind: 'groupLeader';
   readonly from: Pid;
@@ -149,7 +149,7 @@ export type Signal =
   | SpawnReplySignal
   | GroupLeaderSignal;
 
-/** The node whose process did it; null: an old kind of signal that does not say. */
+/** Returns the node of the sending process, or null if the signal has no sender pid. */
 export function senderNode(signal: Signal): Atom | null {
   return 'from' in signal && isPid(signal.from) ? signal.from.nodeAtom : null;
 }

@@ -1,14 +1,18 @@
 /**
- * Tuples: fixed sequences, `{a, b}` in Erlang. A subclass of Array, so that indexing, destructuring and
- * iteration work; read-only by type. They are not frozen at run time: freezing costs twenty times what
- * making one does. A message's tuples are copied when they are sent, so no receiver sees a later change.
+ * Tuples are a subclass of Array, so indexing, destructuring and iteration work. They are read-only in the type system
+ * but are not frozen, because freezing costs twenty times as much as creating one. Sending copies a tuple, so a
+ * receiver never sees later changes.
  *
- * They are made empty and filled by index: a literal that is given another prototype costs four to ten times as much,
- * and so does `push`.
+ * Tuples are created empty and filled by index. Using `push`, or changing the prototype of an array literal, is four to
+ * ten times slower.
  */
 
+/**
+ * A fixed-size sequence, written `{a, b}` in Erlang. A plain array is sent as an Erlang list instead. Create tuples
+ * with `tuple`. They support indexing, destructuring and iteration.
+ */
 export class Tuple<T extends readonly unknown[] = readonly unknown[]> extends Array<T[number]> {
-  /** Array methods such as `map` give plain arrays (lists), not tuples. */
+  /** Makes array methods such as `map` return plain arrays rather than tuples. */
   static override get [Symbol.species](): ArrayConstructor {
     return Array;
   }
@@ -18,14 +22,14 @@ export class Tuple<T extends readonly unknown[] = readonly unknown[]> extends Ar
 export type TupleOf<T extends readonly unknown[]> = Readonly<T> & { readonly length: T['length'] };
 
 /**
- * An instance of a subclass: without one V8 (of Node 20 and 24) may give up compiling `new Tuple()` in place, time and
- * again, and a tuple then costs forty times as much.
+ * A workaround for V8 in Node.js 20 and 24. Unless an instance of a subclass has been created, V8 may repeatedly fail
+ * to inline `new Tuple()`, which makes tuples forty times slower.
  */
 class Subclass extends Tuple {}
 new Subclass();
 
 /**
- * `tuple(atom('ok'), 1)` is Erlang's `{ok, 1}`.
+ * Creates a tuple. `tuple(atom('ok'), 1)` is `{ok, 1}` in Erlang.
  *
  * ```ts
  * const [what, amount] = tuple(atom('add'), 1);
@@ -35,14 +39,14 @@ export function tuple<const T extends readonly unknown[]>(...elements: T): Tuple
   return tupleOf(elements);
 }
 
-/** @internal more elements than a call takes */
+/** Creates a tuple from an array, which may be too long to spread into a call. @internal */
 export function tupleOf<const T extends readonly unknown[]>(elements: T): TupleOf<T> {
   const made = new Tuple();
   for (let i = 0; i < elements.length; i++) made[i] = elements[i];
   return made as unknown as TupleOf<T>;
 }
 
-/** @internal two elements without a rest array */
+/** Creates a pair without allocating a rest array. @internal */
 export function tuple2<A, B>(a: A, b: B): TupleOf<readonly [A, B]> {
   const made = new Tuple();
   made[0] = a;
@@ -50,7 +54,7 @@ export function tuple2<A, B>(a: A, b: B): TupleOf<readonly [A, B]> {
   return made as unknown as TupleOf<readonly [A, B]>;
 }
 
-/** @internal three elements without a rest array */
+/** Creates a triple without allocating a rest array. @internal */
 export function tuple3<A, B, C>(a: A, b: B, c: C): TupleOf<readonly [A, B, C]> {
   const made = new Tuple();
   made[0] = a;
@@ -60,7 +64,7 @@ export function tuple3<A, B, C>(a: A, b: B, c: C): TupleOf<readonly [A, B, C]> {
 }
 
 /**
- * True for a tuple; an array is a list.
+ * Returns whether the value is a tuple. A plain array is a list, not a tuple.
  *
  * ```ts
  * isTuple([1, 2]); // false
@@ -71,7 +75,8 @@ export function isTuple(value: unknown): value is readonly unknown[] {
 }
 
 /**
- * True for a tuple whose first element is exactly `tag`, with `size` elements when that is given.
+ * Returns whether the value is a tuple whose first element is `tag`, compared with `===`. If `size` is given, the tuple
+ * must also have that many elements, including the tag.
  *
  * ```ts
  * if (isTagged(message, atom('add'), 2)) console.log(message[1]);

@@ -13,42 +13,48 @@ import type { EventOf } from '../log-table.ts';
 import { showPath } from '../show-path.ts';
 
 /**
- * Each of `cert`, `key` and `ca` is PEM, as text or bytes, or the path of a PEM file. Files are read again every five
- * seconds: renewed ones count for the connections that are made from then on.
+ * Mutual TLS for the connections between nodes. Each of `cert`, `key` and `ca` is either PEM data, as a string or
+ * bytes, or the path of a PEM file. Files are reloaded every 5 seconds, and renewed certificates apply to new
+ * connections.
+ *
+ * Starting a node rejects with `bad_certificate` if a file is unreadable, the PEM data is invalid or the key does not
+ * match the certificate.
  */
 export interface TlsOptions {
-  /** The node's certificate, for servers and clients, with intermediate ones behind it. */
+  /** The node's certificate, followed by any intermediate certificates. It must allow serverAuth and clientAuth. */
   readonly cert: string | Uint8Array;
+  /** The private key of `cert`. */
   readonly key: string | Uint8Array;
-  /** The authorities whose certificates are taken; no others are. */
+  /** The CA certificates that peers are verified against. The system's CAs are not trusted. */
   readonly ca: string | Uint8Array;
+  /** The passphrase of `key`, if the key is encrypted. */
   readonly passphrase?: string;
-  /** Whether a dialled node's certificate must be for the host dialled (a name or an address). Default true. */
+  /** Whether the certificate of a dialed node must match the host name or IP address that was dialed. Default true. */
   readonly verifyHost?: boolean;
 }
 
 const PARTS = ['cert', 'key', 'ca'] as const;
 type Part = (typeof PARTS)[number];
 
-/** With texts in the place of paths. */
+/** The TLS options with all PEM data loaded. `files` has the paths to reload. */
 export type Pems = TlsOptions & Readonly<Record<Part, string>> & { readonly files: Partial<Record<Part, string>> };
 
 type CertificateEvent = EventOf<Pick<NodeReportFields, 'tls_unreadable' | 'tls_expires' | 'tls_expired'>>;
 export type Report = (event: CertificateEvent) => void;
 
 const PEM = '-----BEGIN ';
-/** Each up to the next, whole or not. */
+/** Matches each certificate up to the start of the next PEM block, so that truncated certificates are found too. */
 const CERTIFICATES = /(?<=^\uFEFF?)-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE(?! REQUEST)(?:(?!-----BEGIN )[^])*/gm;
 const LOOK_MS = 5000;
 const WEEK_MS = 7 * 24 * 3600 * 1000;
 
-/** Rejects with `bad_certificate` for a file that cannot be read, PEM that is none, or a key that does not fit. */
+/** Loads the options. Rejects with `bad_certificate` for an unreadable file, invalid PEM data or a mismatched key. */
 export async function readPems(options: TlsOptions): Promise<Pems> {
   const files: Pems['files'] = {};
   for (const part of PARTS) {
     const path = options[part];
     if (typeof path !== 'string' || path.includes(PEM)) continue;
-    // a pipe can be read only once
+    // Only regular files are reloaded, because a pipe can be read only once.
     if ((await stat(path).catch(() => null))?.isFile() === true) files[part] = resolve(path);
   }
   return usable({ ...options, ...(await readParts(options)), files });
@@ -65,7 +71,7 @@ async function readPem(option: Part, given: string | Uint8Array): Promise<string
     throw runtimeError('pem_unreadable', { option, source: shown, errno: String(code) });
   };
   const text = typeof value === 'string' && value.includes(PEM) ? value : await readFile(value, 'utf8').catch(refuse);
-  // Node takes an empty text for none, and trusts the public authorities then
+  // Node.js treats an empty `ca` as absent, and would then trust the public CAs.
   const wanted = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
   if (text.includes(`${wanted}-----`)) return text;
   throw runtimeError('pem_missing', { option, source: shown, expected: wanted });
@@ -75,7 +81,9 @@ export function contextOf({ cert, key, ca, passphrase }: Pems): SecureContextOpt
   return { cert, key, ca, minVersion: 'TLSv1.2', ...(passphrase === undefined ? {} : { passphrase }) };
 }
 
-/** By itself Node takes a key of another type than the certificate's, and passes over authorities it cannot read. */
+/**
+ * Validates the PEM data. Node.js alone accepts a key of the wrong type, and silently skips CAs that it cannot parse.
+ */
 function usable(pems: Pems): Pems {
   const { cert, key, passphrase } = pems;
   let what = 'tls.cert and tls.key';
@@ -110,7 +118,9 @@ const certificatesIn = (text: string): X509Certificate[] =>
 const isRoot = (one: X509Certificate): boolean => one.verify(one.publicKey);
 const byEnd = (a: X509Certificate, b: X509Certificate): number => Date.parse(a.validTo) - Date.parse(b.validTo);
 
-/** The node's certificate and those that it rests on. Of several chains OpenSSL may take another. */
+/**
+ * Returns the node's certificate followed by its issuers. If there are several chains, OpenSSL may pick another one.
+ */
 function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
   const known = [ca, cert].map((text) => certificatesIn(text).sort(byEnd).reverse());
   const chain = [new X509Certificate(cert)];
@@ -125,12 +135,15 @@ function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
   return chain;
 }
 
-/** Of one in the chain of `own`. */
+/** Names a certificate of the chain for an error message. */
 function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: string): string {
   return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
 }
 
-/** Refuses what fails by its dates, or in a role where the former works: others may trust what this node does not. */
+/**
+ * Rejects a renewed certificate that fails verification because of its dates, or in a role where the previous
+ * certificate passes. Other failures are tolerated, because peers may trust a CA that this node does not.
+ */
 async function assertRenews(former: Pems, next: Pems): Promise<void> {
   const [before, after] = await Promise.all([rehearse(contextOf(former)), rehearse(contextOf(next))]);
   const chain = chainOf(next);
@@ -149,7 +162,10 @@ function endsSoon({ validFrom, validTo }: X509Certificate): boolean {
   return endMs - realEnv.systemTime() <= Math.min(WEEK_MS, (endMs - Date.parse(validFrom)) / 10);
 }
 
-/** Connections outlive their certificates: without a word it would show only when the next one is needed. */
+/**
+ * Returns a warning if the chain expires soon. Open connections outlive their certificates, so an expiry would
+ * otherwise go unnoticed until a node reconnects.
+ */
 function expiryOf(chain: readonly X509Certificate[], { files }: Pems): CertificateEvent | null {
   const [first] = chain.filter(endsSoon).sort(byEnd);
   if (first === undefined) return null;
@@ -161,7 +177,9 @@ function expiryOf(chain: readonly X509Certificate[], { files }: Pems): Certifica
   };
 }
 
-/** Until it is cancelled. Files that cannot be used change nothing. */
+/**
+ * Reloads the PEM files periodically until it is canceled. If they are invalid, the previous certificates stay in use.
+ */
 export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: Report): TimerHandle {
   let pems = first;
   let chain = chainOf(first);
@@ -187,7 +205,7 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
     } catch (error) {
       const why = messageOf(error);
       if (why !== failure.why) failure = { why, count: 0 };
-      // once it may be a renewal that is half done
+      // The first failure is not reported, because the files may be in the middle of a renewal.
       if (++failure.count === 2) report({ code: 'tls_unreadable', detail: why });
     }
     isReading = false;
@@ -200,10 +218,10 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
 // Certificates are validated with a trial handshake, because only OpenSSL knows which chain it builds and what it
 // requires of each certificate.
 
-/** Why a node is not trusted in each of its roles, in OpenSSL's word; null: it is. */
+/** OpenSSL's verification error for each role, or null if the certificate is trusted in that role. */
 type Distrust = Readonly<Record<'server' | 'client', string | null>>;
 
-/** A handshake in memory between two nodes that both have this context. Hosts are not compared. */
+/** Runs an in-memory TLS handshake with this context on both sides. Host names are not verified. */
 async function rehearse(context: SecureContextOptions): Promise<Distrust> {
   const [there, back] = [new PassThrough(), new PassThrough()];
   const lenient = { ...context, rejectUnauthorized: false };

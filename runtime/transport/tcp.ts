@@ -30,7 +30,7 @@ const REASONS: Readonly<Record<string, CloseReason>> = {
   ETIMEDOUT: 'timeout',
 };
 
-/** A connection over a socket that is there, or on its way. */
+/** A `Connection` over a socket that is connected or still connecting. */
 export class SocketConnection implements Connection {
   readonly remote: string;
   readonly #socket: Socket;
@@ -39,7 +39,7 @@ export class SocketConnection implements Connection {
     this.#socket = socket;
     this.remote = remote;
     let reason: CloseReason = 'closed';
-    // As a plain array: each frame becomes a view of it, and views of a Buffer cost half as much again.
+    // Each frame becomes a view of this chunk, and views of a Uint8Array are cheaper to create than views of a Buffer.
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
       events.onBytes(new Uint8Array(buffer, byteOffset, length)),
     );
@@ -76,7 +76,6 @@ export class SocketConnection implements Connection {
   }
 }
 
-/** The transport over TCP sockets of this machine. */
 export const tcpTransport: Transport = {
   async listen(address, onConnection): Promise<Listener> {
     const server = createServer({ noDelay: true, keepAlive: true }, (socket) => {
@@ -105,7 +104,10 @@ export const tcpTransport: Transport = {
   },
 };
 
-/** An accepted connection exists before its events do. Nothing is emitted in the same turn, so none is lost. */
+/**
+ * Forwards events to a handler that is assigned after the connection is created. None is lost, because sockets emit
+ * nothing in the same event loop turn.
+ */
 function forwardEvents(events: { to: ConnectionEvents | null }): ConnectionEvents {
   return {
     onOpen: () => undefined,
@@ -149,7 +151,7 @@ export function closeReason(error: Error): CloseReason {
   return REASONS[code] ?? (code === '' ? 'error' : code.toLowerCase());
 }
 
-/** Dialling a name with several addresses fails with an AggregateError: the first cause tells most. */
+/** Dialing a host with several addresses fails with an AggregateError, in which case the first cause is used. */
 function errorCode(error: Error): string {
   const code = (error as { code?: unknown }).code;
   if (typeof code === 'string') return code;
@@ -160,22 +162,24 @@ function errorCode(error: Error): string {
 // Linux lists the owner of each socket in a kernel table, which identifies the user at the other end of a local
 // connection. On other systems the user is unknown.
 
-/** That of `fs/promises` ends at the first short read in Node 20.12, and /proc gives a page at a time. */
+/**
+ * The `readFile` of `fs/promises` stops at the first short read in Node.js 20.12, and /proc returns one page per read.
+ */
 const readFile = promisify(readFileThen);
 const TABLES: readonly string[] = ['/proc/net/tcp', '/proc/net/tcp6'];
 const LOOPBACK_6 = '01000000'.padStart(32, '0');
-/** Before an address of IPv4 in the table of IPv6. */
+/** The prefix of an IPv4-mapped address in the IPv6 table. */
 const MAPPED = 'FFFF0000'.padStart(24, '0');
-/** Both ends; established (one that is over is said to be root's); queues, timer, retransmissions; the user. */
+/** Captures both endpoints and the user id of an established socket (state 01). Closed sockets are listed as root's. */
 const ROW = new RegExp(`: (?:${MAPPED})?(\\S+) (?:${MAPPED})?(\\S+) 01 \\S+ \\S+ \\S+ +(\\d+)`, 'g');
 
-/** By both ends of a socket. */
+/** User ids, keyed by the two endpoints of a socket. */
 type Users = ReadonlyMap<string, number>;
 
 let reading: Promise<Users> | null = null;
 let next: Promise<Users> | null = null;
 
-/** The number of the user; null: unknown. */
+/** Returns the id of the OS user at the other end of a local socket, or null if it is unknown. */
 export async function userOfSocket(socket: Socket): Promise<number | null> {
   const [other, own] = [
     endText(socket.remoteAddress, socket.remotePort),
@@ -191,7 +195,10 @@ function endText(address = '', port = 0): string | null {
   return host === undefined ? null : `${host}:${port.toString(16).padStart(4, '0')}`.toUpperCase();
 }
 
-/** As they are from now on. One reading at a time, however many ask: the tables are as long as others make them. */
+/**
+ * Returns a snapshot that is taken after this call. Concurrent callers share one read, because other users can make the
+ * tables arbitrarily long.
+ */
 function readTables(): Promise<Users> {
   next ??= (reading ?? Promise.resolve()).then(() => {
     next = null;

@@ -1,12 +1,12 @@
 /**
- * The transport over TLS: the streams of TCP, encrypted, with a certificate on both sides. Each side shows its own and
- * takes only one that the given authorities signed; the dialling side also looks whether it is for the host it dialled.
- * Nothing that came before that is decided reaches the distribution. Nodes of OTP with `-proto_dist inet_tls` speak the
- * same; as clients they compare a node's host with the DNS names in its certificate only, so nodes that they dial need
- * names with a host name, not an address.
+ * The mutual TLS transport. Each side presents a certificate and accepts only certificates from the configured CAs. The
+ * dialing side also verifies the host. No data reaches the distribution before the peer is verified.
  *
- * An accepted connection counts from its first byte on: whoever never finishes the TLS handshake is subject to the
- * limits of the distribution on silent connections, like everybody else.
+ * It is compatible with Erlang nodes that run with `-proto_dist inet_tls`. Those nodes match the host only against the
+ * DNS names in a certificate, so a node that they dial needs a host name rather than an IP address in its name.
+ *
+ * An incoming connection is passed to the distribution before the TLS handshake. A client that never completes the
+ * handshake is therefore subject to the same limits as any other silent client.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -28,7 +28,7 @@ import { closeReason, listenOn, SocketConnection } from './tcp.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 7_000;
 
-/** While it listens, renewed files are taken up. */
+/** Creates the transport. While it listens, it reloads renewed certificate files. */
 export function createTlsTransport(first: Pems, report: Report): Transport {
   let pems = first;
   return {
@@ -49,13 +49,13 @@ export function createTlsTransport(first: Pems, report: Report): Transport {
   };
 }
 
-/** No session is resumed: every connection shows a certificate, and that it has the key. */
+/** Disables session resumption, so that every connection must present a certificate and prove that it has the key. */
 function serverContextOf(pems: Pems): SecureContextOptions {
   return { ...contextOf(pems), secureOptions: constants.SSL_OP_NO_TICKET };
 }
 
 function createTlsServer(pems: Pems, onConnection: (connection: Connection) => ConnectionEvents): Server {
-  // Certificates are judged by `whatIsWrong`: a server that rejects by itself does not say why.
+  // `verifyClient` checks the certificates, because `rejectUnauthorized` would not report why a client was rejected.
   const server = createServer({
     ...serverContextOf(pems),
     requestCert: true,
@@ -75,7 +75,7 @@ function createTlsServer(pems: Pems, onConnection: (connection: Connection) => C
     connection.events = onConnection(connection);
   });
   server.on('secureConnection', (socket) => {
-    // Also one that is refused, or was reset, has errors yet; before 20.20 Node leaves them to end the program.
+    // A refused or reset socket can still emit errors. Before Node.js 20.20, they would crash the application.
     socket.on('error', () => undefined);
     accepted.get(endsOf(socket))?.onSecure(socket);
   });
@@ -83,7 +83,7 @@ function createTlsServer(pems: Pems, onConnection: (connection: Connection) => C
   return server;
 }
 
-/** From the first byte on: what comes before the other side is known to be trusted goes nowhere. */
+/** An incoming connection. It exists before the TLS handshake, but carries no data until the client is verified. */
 class AcceptedConnection implements Connection {
   readonly remote: string;
   events: ConnectionEvents | null = null;
@@ -145,7 +145,7 @@ class AcceptedConnection implements Connection {
 }
 
 function whatIsWrong(socket: TLSSocket): ConnectionFailure | null {
-  // Asked first: of a resumed session Node says `authorized` also when there was no certificate.
+  // This check comes first because Node.js reports a resumed session as `authorized` even without a certificate.
   if (Object.keys(socket.getPeerCertificate()).length === 0) return { code: 'tls_no_certificate' };
   return socket.authorized ? null : { code: 'tls_bad_certificate', verifyError: String(socket.authorizationError) };
 }
@@ -189,7 +189,7 @@ function dialTls(
   });
 }
 
-/** What about TLS made a dialled connection end; null when it was not TLS. */
+/** Returns the TLS failure that ended a dialed connection, or null if the cause was not TLS. */
 function dialFailure(
   failure: Error | null,
   secured: boolean,
@@ -205,7 +205,7 @@ function dialFailure(
   return distrusted ? { code: 'tls_bad_certificate', verifyError: code } : null;
 }
 
-/** OpenSSL's messages are long lists with colons; the reason is the last part. */
+/** OpenSSL's messages are long, colon-separated lists, so the short `reason` is preferred. */
 function lastLine(error: Error): string {
   const { reason } = error as { reason?: unknown };
   return typeof reason === 'string' ? reason : error.message;
@@ -215,7 +215,7 @@ function endOf(socket: Socket): string {
   return `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
 }
 
-/** One port over there can be connected to several addresses here at once. */
+/** Identifies a connection. The local address is included because one remote port can connect to several of them. */
 function endsOf(socket: Socket): string {
   return `${endOf(socket)} ${socket.localAddress ?? '?'}`;
 }

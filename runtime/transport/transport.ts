@@ -1,12 +1,12 @@
 /**
- * Byte streams between nodes, as the distribution needs them: listen, dial, write, close. Everything above is the
- * same over TCP, inside one process and in simulation.
+ * The interface for byte streams between nodes. The layers above work the same over TCP, TLS and simulated networks.
  *
- * Contract of every implementation:
- * - bytes of one connection arrive in order, cut anywhere;
- * - no event is called from inside `dial` or `write`; `onClose` comes exactly once and is the last event, also after
- *   `close` or `destroy` by our own side;
- * - reasons are stable lower-case words (see `CloseReason`), never a platform's message.
+ * Every implementation guarantees:
+ *
+ * - The bytes of a connection arrive in order, in chunks of any size.
+ * - No event is emitted synchronously from `dial` or `write`.
+ * - `onClose` is called exactly once and is the last event, even after a local `close` or `destroy`.
+ * - Close reasons are stable lowercase codes (see `CloseReason`), never platform-specific messages.
  */
 import { QuorateError } from '../errors.ts';
 import { RUNTIME_LOG, type ConnectionFields } from '../log-messages.ts';
@@ -19,10 +19,12 @@ export interface Address {
 }
 
 /**
- * Why a connection ended: `closed` (in order, by either side), `refused`, `host_unknown`, `unreachable`, `reset`,
- * `timeout`, or another lower-case code of the system. Over TLS also `tls_no_certificate` and `tls_bad_certificate`
- * (what the other side showed), `tls_wrong_host`, `tls_refused` (the other side does not take our certificate),
- * `tls_failed`.
+ * Why a connection ended: `closed` (gracefully, by either side), `refused`, `host_unknown`, `unreachable`, `reset`,
+ * `timeout`, or another system error code in lowercase. TLS adds these reasons:
+ *
+ * - `tls_no_certificate`, `tls_bad_certificate` and `tls_wrong_host`: this node rejected the peer's certificate.
+ * - `tls_refused`: the peer rejected this node's certificate.
+ * - `tls_failed`: the TLS handshake failed for another reason.
  */
 export type CloseReason = string;
 
@@ -36,26 +38,31 @@ export function connectionError(failure: ConnectionFailure, remote: string, node
   return new QuorateError(code, message, { details: { ...fields, peer, remote } });
 }
 
-/** A dial that fails so says nothing of the other side. */
+/**
+ * Whether a dial failed because this machine ran out of file descriptors. Such a failure says nothing about the peer.
+ */
 export function isOutOfHandles(reason: CloseReason): boolean {
   return reason === 'emfile' || reason === 'enfile';
 }
 
-/** Nor does one that this machine blocks: by a rule of its firewall, a route that forbids, a network that is down. */
+/**
+ * The reasons for a dial that this machine blocked, through a firewall rule, a route or a network that is down. Such a
+ * failure says nothing about the peer.
+ */
 export const BLOCKED_HERE: readonly CloseReason[] = ['eacces', 'eperm', 'einval', 'enetdown'];
 
 export interface ConnectionEvents {
-  /** A dialled connection is there. Not called for accepted ones. */
+  /** Called when a dialed connection is established. It is not called for accepted connections. */
   onOpen(): void;
-  /** The bytes are the receiver's to keep. */
+  /** Called with incoming bytes. The receiver may keep them. */
   onBytes(bytes: Uint8Array): void;
-  /** Everything that was buffered went out, after a `write` that answered false. */
+  /** Called when the write buffer is empty again after `write` has returned false. */
   onDrain(): void;
-  /** `error`: when there is more to say than the reason. */
+  /** Called when the connection has ended. `error` has the details of a failure, if any. */
   onClose(reason: CloseReason, error?: QuorateError): void;
 }
 
-/** For a connection that is closed at once. */
+/** Event handlers that do nothing, for a connection that is closed immediately. */
 export const NO_EVENTS: ConnectionEvents = {
   onOpen: () => undefined,
   onBytes: () => undefined,
@@ -64,48 +71,49 @@ export const NO_EVENTS: ConnectionEvents = {
 };
 
 export interface Connection {
-  /** The other end, for messages only: `127.0.0.1:4369`. */
+  /** The peer's address for use in messages, such as `127.0.0.1:4369`. */
   readonly remote: string;
-  /** Whether the other end is on this machine too; absent: nobody knows. */
+  /** Whether the peer is on this machine. Absent if that is unknown. */
   readonly isLocal?: boolean;
-  /** The number of the user whose program the other end is; null, or no such function: nobody knows. */
+  /** Returns the id of the OS user that runs the peer, or null if it is unknown. */
   user?(): Promise<number | null>;
-  /** Bytes taken by `write` that the system has not taken yet. */
+  /** The number of written bytes that have not been passed to the operating system yet. */
   readonly bufferedBytes: number;
   /**
-   * Takes bytes; they must not be changed until `onWritten` is called. False: the buffer is over its mark, `onDrain`
-   * will follow. After the connection has ended it does nothing and `onWritten` may never be called.
+   * Queues bytes, which must not be modified until `onWritten` is called. Returns false if the buffer is full, and
+   * `onDrain` follows. After the connection has ended, it does nothing and `onWritten` may never be called.
    */
   write(bytes: Uint8Array, onWritten?: () => void): boolean;
   /**
-   * Ends the connection when what was written has gone out. With `lingerMs` it reads on for so long, or until the other
-   * side has ended too: what comes to a closed socket has the system drop all that it has not delivered yet.
+   * Closes the connection after the written bytes have been sent. With `lingerMs`, it keeps reading for that long or
+   * until the peer closes. Otherwise data that arrives at the closed socket makes the operating system discard
+   * undelivered bytes.
    */
   close(lingerMs?: number): void;
-  /** Ends the connection now; what was not sent is lost. */
+  /** Closes the connection immediately and discards unsent bytes. */
   destroy(): void;
 }
 
 export interface Listener {
-  /** The address that a name has turned out to be, where that is known. */
+  /** The IP address that the listener is bound to, if it is known. */
   readonly host?: string | undefined;
-  /** The port in use, also when port 0 (any) was asked for. */
+  /** The bound port. If port 0 was requested, this is the port that was assigned. */
   readonly port: number;
-  /** Stops accepting. Connections that exist go on. */
+  /** Stops accepting connections. Existing connections stay open. */
   close(): Promise<void>;
 }
 
+/** Carries ordered byte streams between nodes. The library provides TCP and TLS, and simulations provide their own. */
 export interface Transport {
-  /**
-   * Bytes of the length before a message of the distribution handshake: 2, and 4 over TLS, as OTP has it. Default 2.
-   */
+  /** The size of the length prefix of handshake messages. As in OTP, it is 2 over TCP and 4 over TLS. Default 2. */
   readonly handshakeLengthBytes?: 2 | 4;
   /**
-   * @param onConnection gives back the events of an accepted connection.
-   * @throws `port_in_use`, `port_forbidden`, `bad_address` or `listen_failed` (a rejected promise).
+   * Listens on an address. Rejects with `port_in_use`, `port_forbidden`, `bad_address` or `listen_failed`.
+   *
+   * @param onConnection Returns the event handlers for an accepted connection.
    */
   listen(address: Address, onConnection: (connection: Connection) => ConnectionEvents): Promise<Listener>;
-  /** Starts a connection; `onOpen` or `onClose` follows. There is no timeout here: the caller has one. */
+  /** Starts to connect, and later calls `onOpen` or `onClose`. The caller is responsible for a timeout. */
   dial(address: Address, events: ConnectionEvents): Connection;
 }
 
@@ -114,7 +122,9 @@ export function isLoopback(host: string): boolean {
   return /^(?:(?:::ffff:)?127\.[\d.]+|::1|localhost)$/i.test(host);
 }
 
-/** `localhost` is 127.0.0.1 only, to who listens and who dials: at the same port of `::1` any other user may wait. */
+/**
+ * Maps `localhost` to 127.0.0.1 for both listening and dialing. Another user could listen on the same port of `::1`.
+ */
 export function addressOf(host: string): string {
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host;
 }
