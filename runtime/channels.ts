@@ -83,7 +83,7 @@ export interface DistReport {
   readonly node: string;
   /** The name that the peer sent, or else its address. In a report about the node itself, it equals `node`. */
   readonly peer: string;
-  /** Such as `bad_cookie`. docs/reference/log-codes.md lists the codes and their further fields. */
+  /** Such as `bad_cookie`. docs/reference/log-codes.md lists the codes and their other fields. */
   readonly code: string;
   readonly message: string;
   readonly [field: string]: unknown;

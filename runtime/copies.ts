@@ -51,26 +51,26 @@ function isTwiceInBundle(): boolean {
 function remedy(): string {
   if (places.includes(THREADS))
     return (
-      'For code of a bundled program on other threads give `threadEntry: import.meta.url`, and in the same file ' +
+      'To run code of a bundled application on worker threads, set `threadEntry: import.meta.url`, and in the same file add ' +
       '`export default createThreadEntry()`'
     );
-  const both = 'It is both imported and required:';
+  const both = 'The package is both imported and required.';
   if (places.some((place) => places.includes(place + COMPILED)))
-    return `${both} under tsx all files have to be of one kind, so put "type": "module" into package.json, and have no .cts or .cjs use it`;
+    return `${both} Under tsx, put "type": "module" into package.json and do not load quorate from .cts or .cjs files`;
   if (places.some((place) => REQUIRED.test(place) && places.includes(place.replace(REQUIRED, ''))))
-    return `${both} use only one of import and require, or Node 20.19, 22.12 or newer`;
-  const loaded = 'Have it loaded by Node (esbuild: --external:quorate, Next.js: serverExternalPackages)';
+    return `${both} Use only import or only require, or upgrade to Node.js 20.19, 22.12 or later`;
+  const external = 'Leave quorate out of the bundle (esbuild: --external:quorate, Next.js: serverExternalPackages)';
   if (Object.keys(sites).length > 0)
-    return `Each bundle has a copy of its own, and two if it both imports and requires quorate. ${loaded}, and install only one (npm ls quorate)`;
+    return `Each bundle has its own copy, or two if it both imports and requires quorate. ${external}, and install only one version (npm ls quorate)`;
   if (new Set(places).size === 1)
-    return `It was evaluated again: do not reset it with the modules of a test. ${loaded}`;
-  return 'Install one for all: `npm ls quorate` shows who brings which; a library has it in its peerDependencies';
+    return `The package was evaluated more than once. Do not reset its modules between tests. ${external}`;
+  return 'Install a single version: `npm ls quorate` shows which packages depend on it. Libraries should list it in peerDependencies';
 }
 
 /** Returns a hint to append to an error that another copy may have caused. It is empty if there is only one copy. */
 export function describeCopies(): string {
   if (places.length < 2) return '';
-  return `. It may be of another copy: quorate is loaded ${places.length} times here, from ${distinctPlaces().join(' and from ')}. ${remedy()}`;
+  return `. The cause may be another copy of the library: quorate is loaded ${places.length} times, from ${distinctPlaces().join(' and from ')}. ${remedy()}`;
 }
 
 /** A CommonJS bundle has no `import.meta`, so its location is only a URL scheme. */

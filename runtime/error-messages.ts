@@ -138,7 +138,7 @@ export const RUNTIME_ERRORS = {
   ],
   epmd_full: [
     'system_limit',
-    'Cannot start as <name>: the EPMD at <host>:<port> has no room for another name. Stop the application that holds hundreds of names there, or give all nodes another ERL_EPMD_PORT.',
+    'Cannot start as <name>: the EPMD at <host>:<port> cannot register more names. Stop the application that holds hundreds of names there, or give all nodes another ERL_EPMD_PORT.',
   ],
   name_taken: [
     'name_taken',
@@ -154,5 +154,5 @@ export const RUNTIME_ERRORS = {
     'bad_certificate',
     'Cannot use <option>: <why>. The PEM text contains \\n instead of line breaks.',
   ],
-  renewal_rejected: ['bad_certificate', 'Cannot use the new certificate as a <role> certificate: <why>.'],
+  renewal_rejected: ['bad_certificate', 'Cannot use the new certificate as a <role> certificate: <why>'],
 } as const;

@@ -6,7 +6,7 @@ import { messageOf } from './errors.ts';
 export function showPath(given: string): string {
   const first = /^\/*[^/\\]+/.exec(given)?.[0] ?? '';
   const isPath = existsSync(first) || /\.(?:pem|crt|key|txt)$/.test(given);
-  return isPath ? given : '<not shown: it may be the secret>';
+  return isPath ? given : '<not shown: it may be a secret>';
 }
 
 /** Returns the message of a file system error, with the quoted path redacted if necessary. */

@@ -99,7 +99,7 @@ export abstract class ByteReader {
   /** Fails unless `count` more bytes are available. @internal */
   need(count: number): void {
     if (count > this.end - this.position) {
-      this.fail(`a term needs ${count} more bytes, there are ${Math.max(0, this.end - this.position)}`);
+      this.fail(`the term needs ${count} more bytes, but only ${Math.max(0, this.end - this.position)} remain`);
     }
   }
 
@@ -139,7 +139,7 @@ export abstract class ByteReader {
   count(bytesEach: number): number {
     const count = this.u32();
     if (count > (this.end - this.position) / bytesEach) {
-      this.fail(`${count} elements are announced, ${this.end - this.position} bytes are left`);
+      this.fail(`the term declares ${count} elements, but only ${this.end - this.position} bytes remain`);
     }
     return count;
   }
@@ -154,14 +154,13 @@ export abstract class ByteReader {
   /** Charges the memory budget for an estimated allocation, or for bytes that will be traversed again. @internal */
   spend(bytes: number): void {
     this.memoryLeft -= bytes;
-    if (this.memoryLeft < 0)
-      this.fail('a term would take much more memory or time than it has bytes, and more than one may');
+    if (this.memoryLeft < 0) this.fail('the term would take too much memory or time to decode');
   }
 
   /** @internal */
   tooDeep(): never {
     if (this.isInFun) this.fail('too many nested levels in a fun');
-    this.fail(`more than ${this.depthMax} nested levels, or ${KEY_DEPTH_MAX} in the key of a map`);
+    this.fail(`the term has more than ${this.depthMax} nested levels, or more than ${KEY_DEPTH_MAX} in a map key`);
   }
 
   /** @internal */

@@ -459,14 +459,15 @@ class ControlFields {
   #id(index: number): bigint {
     const value = this.#fields[index];
     const id = typeof value === 'number' && Number.isInteger(value) ? BigInt(value) : value;
-    if (typeof id !== 'bigint' || id < 1n || id > UNLINK_ID_MAX) return this.#wrong(index, 'an integer of 1 to 2^64-1');
+    if (typeof id !== 'bigint' || id < 1n || id > UNLINK_ID_MAX)
+      return this.#wrong(index, 'an integer from 1 to 2^64-1');
     return id;
   }
 
   #integer(index: number, min: number, max: number): number {
     const value = this.#fields[index];
     const isRight = typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
-    return isRight ? value : this.#wrong(index, `an integer of ${min} to ${max}`);
+    return isRight ? value : this.#wrong(index, `an integer from ${min} to ${max}`);
   }
 
   #wrong(index: number, expected: string): never {

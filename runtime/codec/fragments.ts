@@ -98,22 +98,22 @@ export class FragmentAssembler {
   add(frame: Uint8Array): Uint8Array | null {
     const isFirst = frame[1] === FRAGMENT_FIRST;
     const headerBytes = isFirst ? FIRST_HEADER_BYTES : NEXT_HEADER_BYTES;
-    if (frame[0] !== Tag.VERSION || (!isFirst && frame[1] !== FRAGMENT_NEXT)) fail('it is no fragment', 0);
-    if (frame.length < headerBytes) fail('its header is cut off', frame.length);
+    if (frame[0] !== Tag.VERSION || (!isFirst && frame[1] !== FRAGMENT_NEXT)) fail('the frame is not a fragment', 0);
+    if (frame.length < headerBytes) fail('the header is truncated', frame.length);
     const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
     const sequence = view.getBigUint64(2);
     const count = view.getBigUint64(10);
-    if (count === 0n) fail('it is number 0, the last one is 1', 10);
-    if (isFirst && frame[18] !== 0) fail('it refers to an atom cache that was not agreed', 18);
+    if (count === 0n) fail('the fragment number is 0', 10);
+    if (isFirst && frame[18] !== 0) fail('the header uses the atom cache, which was not negotiated', 18);
     const part = frame.subarray(headerBytes);
     return isFirst ? this.#begin(sequence, count, part) : this.#continue(sequence, count, part);
   }
 
   #begin(sequence: bigint, count: bigint, part: Uint8Array): Uint8Array | null {
-    if (this.#unfinished.has(sequence)) fail(`sequence ${sequence} begins again before its end`, 2);
+    if (this.#unfinished.has(sequence)) fail(`sequence ${sequence} restarted before it was complete`, 2);
     if (count === 1n) return part;
     if (this.#unfinished.size === this.#sequencesMax)
-      fail(`more than ${this.#sequencesMax} messages are unfinished`, 2);
+      fail(`more than ${this.#sequencesMax} messages are incomplete`, 2);
     const unfinished = { bytes: new ByteWriter(Math.max(part.length, 1)), left: count - 1n };
     this.#append(unfinished, part);
     this.#unfinished.set(sequence, unfinished);
@@ -122,8 +122,8 @@ export class FragmentAssembler {
 
   #continue(sequence: bigint, count: bigint, part: Uint8Array): Uint8Array | null {
     const unfinished = this.#unfinished.get(sequence);
-    if (unfinished === undefined) return fail(`sequence ${sequence} has no first part`, 2);
-    if (unfinished.left !== count) fail(`part ${count} came when ${unfinished.left} was due`, 10);
+    if (unfinished === undefined) return fail(`sequence ${sequence} has no first fragment`, 2);
+    if (unfinished.left !== count) fail(`expected fragment ${unfinished.left}, but received ${count}`, 10);
     this.#append(unfinished, part);
     unfinished.left--;
     if (unfinished.left > 0n) return null;
@@ -134,7 +134,7 @@ export class FragmentAssembler {
 
   #append(unfinished: Unfinished, part: Uint8Array): void {
     this.#held += part.length;
-    if (this.#held > this.#bytesMax) fail(`unfinished messages hold more than ${this.#bytesMax} bytes`, 0);
+    if (this.#held > this.#bytesMax) fail(`incomplete messages hold more than ${this.#bytesMax} bytes`, 0);
     unfinished.bytes.bytes(part);
   }
 }

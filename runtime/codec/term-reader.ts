@@ -105,7 +105,7 @@ function readRare(reader: TermReader, tag: number, left: number): unknown {
       return readExportFun(reader);
     default:
       reader.position--;
-      return reader.fail(`tag ${tag} is not one of a term`);
+      return reader.fail(`unknown term tag ${tag}`);
   }
 }
 
@@ -318,7 +318,7 @@ function readObject(reader: ByteReader, size: number, left: number): object {
     const tag = reader.bytes[reader.position];
     const key = readKey(reader, left);
     if (typeof key !== 'string') return continueAsMap(reader, size, left, made, order, key, tag);
-    if (Object.hasOwn(made, key)) reader.fail('a map has a key twice');
+    if (Object.hasOwn(made, key)) reader.fail('a map has a duplicate key');
     order.push(key);
     setField(made, key, reader.value(left));
   }
@@ -334,7 +334,7 @@ function readStruct(reader: ByteReader, size: number, left: number): object {
     const key = readKey(reader, left);
     if (!isAtomTag(tag)) return plainIfAlike(continueAsMap(reader, size, left, made, order, key, tag));
     const name = fieldName(key);
-    if (Object.hasOwn(made, name)) reader.fail('a map has a key twice');
+    if (Object.hasOwn(made, name)) reader.fail('a map has a duplicate key');
     order.push(key);
     setField(made, name, reader.value(left));
   }
@@ -394,7 +394,7 @@ class MapBuilder {
     if (typeof key === 'number' && Number.isInteger(key)) {
       this.#addWhole(key, tag === Tag.NEW_FLOAT || tag === Tag.FLOAT_TEXT, value);
     } else {
-      if (this.#entries.has(key)) this.#reader.fail('a map has a key twice');
+      if (this.#entries.has(key)) this.#reader.fail('a map has a duplicate key');
       this.#entries.set(key, value);
     }
   }
@@ -403,7 +403,7 @@ class MapBuilder {
     if (!this.#hasObjects) return this.#entries;
     if (this.#hasBigints)
       for (const key of this.#wholeFloats ?? []) if (Number.isSafeInteger(key)) this.#markFloat(key);
-    if (hasEqualKeys(this.#entries)) this.#reader.fail('a map has a key twice');
+    if (hasEqualKeys(this.#entries)) this.#reader.fail('a map has a duplicate key');
     return this.#entries;
   }
 
@@ -419,7 +419,7 @@ class MapBuilder {
       this.#hasObjects = true;
       entries.set(new Float(key), value);
     } else {
-      if (this.#wholeFloats?.delete(key) !== true) this.#reader.fail('a map has a key twice');
+      if (this.#wholeFloats?.delete(key) !== true) this.#reader.fail('a map has a duplicate key');
       this.#hasObjects = true;
       this.#markFloat(key);
       entries.set(key, value);
@@ -579,7 +579,7 @@ function readExportFun(reader: ByteReader): ExportFun {
   const module = readName(reader, true);
   const fn = readName(reader, true);
   const arity = readInteger(reader, 'arity');
-  if (arity < 0 || arity > 255) return reader.fail('the arity of a fun is not 0 to 255');
+  if (arity < 0 || arity > 255) return reader.fail('the arity of a fun is not between 0 and 255');
   return new ExportFun(module, fn, arity);
 }
 
@@ -598,7 +598,8 @@ function readFun(reader: ByteReader, left: number): Fun {
   const start = reader.position - 1;
   const size = reader.u32();
   const end = start + 1 + size;
-  if (end > reader.end || (size < 29 && !reader.isOwnNode)) reader.fail(`a fun of ${size} bytes does not fit`);
+  if (end > reader.end || (size < 29 && !reader.isOwnNode))
+    reader.fail(`a fun declares an invalid size of ${size} bytes`);
   if (reader.isOwnNode) reader.position = end;
   else if (reader.isInFun) lookThrough(reader, end, left > 0 ? left - 1 : reader.tooDeep());
   else {
@@ -621,7 +622,7 @@ function lookThrough(reader: ByteReader, end: number, left: number): void {
   readInteger(reader, 'identity');
   if (!isPid(reader.value(0))) reader.fail('the process of a fun is not a pid');
   for (let i = 0; i < variables && reader.position < end; i++) reader.value(left);
-  if (reader.position !== end) reader.fail('a fun is not as long as it says');
+  if (reader.position !== end) reader.fail('a fun does not have its declared size');
 }
 
 /**
@@ -650,7 +651,7 @@ function readFloatText(reader: ByteReader): number | Float {
   reader.need(31);
   const start = reader.position;
   const text = readLatin1(reader.bytes, start, start + 31).replace(/\0.*$/s, '');
-  if (!/^\s*[+-]?\d+\.\d+(?:e[+-]?\d+)?$/i.test(text)) reader.fail('a float is not a number in decimal');
+  if (!/^\s*[+-]?\d+\.\d+(?:e[+-]?\d+)?$/i.test(text)) reader.fail('a float is not a decimal number');
   reader.position = start + 31;
   return finite(reader, Number(text));
 }
@@ -776,7 +777,7 @@ function intern(reader: ByteReader, name: string, length: number): AtomValue {
     reader.fail(`an atom has more than ${ATOM_CHARACTERS_MAX} characters`);
   }
   const made = reader.skims ? { value: skim(reader, name) } : reader.atoms.intern(name);
-  if (made === null) return reader.fail(`more than ${reader.atoms.atomsMax} new atoms`);
+  if (made === null) return reader.fail(`the input creates more than ${reader.atoms.atomsMax} new atoms`);
   reader.position += length;
   return made.value;
 }
@@ -804,7 +805,7 @@ function readName(reader: ByteReader, isOfCode = false): Atom {
   if (typeof value === 'object' && value !== null) return value;
   if (isAtomTag && isOfCode) return CODE_NAMES.get(value) as Atom;
   reader.position = at;
-  return reader.fail('a name is not an atom that can be one');
+  return reader.fail('a name must be an atom other than true, false, undefined or nil');
 }
 
 // A binary that is valid UTF-8 becomes a string. Other binaries, and bitstrings of whole bytes, become bytes.

@@ -45,13 +45,14 @@ export class Inbox {
   /** Handles one non-empty frame. @throws `bad_frame` */
   take(frame: Uint8Array): void {
     if (!this.#options.fragments) {
-      if (frame[0] !== PASS_THROUGH || frame[1] !== VERSION) throw new WireError('a frame of a kind not agreed', 0);
+      if (frame[0] !== PASS_THROUGH || frame[1] !== VERSION)
+        throw new WireError('the frame type was not negotiated', 0);
       return this.#dispatch(frame, 2, true);
     }
-    if (frame[0] !== VERSION) throw new WireError('a frame of a kind not agreed', 0);
+    if (frame[0] !== VERSION) throw new WireError('the frame type was not negotiated', 0);
     switch (frame[1]) {
       case HEADER_NORMAL:
-        if (frame[2] !== 0) throw new WireError('a frame with references to cached atoms, which were not agreed', 2);
+        if (frame[2] !== 0) throw new WireError('the frame uses the atom cache, which was not negotiated', 2);
         return this.#dispatch(frame, 3, false);
       case FRAGMENT_FIRST:
       case FRAGMENT_NEXT: {
@@ -59,7 +60,7 @@ export class Inbox {
         return whole === null ? undefined : this.#dispatch(whole, 0, false);
       }
       default:
-        throw new WireError('a frame with an unknown header', 1);
+        throw new WireError('the frame has an unknown header', 1);
     }
   }
 
@@ -71,10 +72,13 @@ export class Inbox {
     const { signal } = pending;
     const speaker = signal.kind === 'spawnReply' ? signal.result : 'from' in signal ? signal.from : null;
     if (signal.kind !== 'groupLeader' && !isFrom(speaker, this.#options.node)) {
-      throw new WireError(`a ${signal.kind} of a process that is not of ${this.#options.node.name}`, start);
+      throw new WireError(`the sender of a ${signal.kind} signal does not belong to ${this.#options.node.name}`, start);
     }
     if (!isKnownByOwnRef(signal, this.#options.node)) {
-      throw new WireError(`a ${signal.kind} with a reference that is not of ${this.#options.node.name}`, start);
+      throw new WireError(
+        `the reference of a ${signal.kind} signal does not belong to ${this.#options.node.name}`,
+        start,
+      );
     }
     if (signal.kind === 'send') this.#sends.keep(bytes, start, signal);
     pending.control = bytes.subarray(start, reader.position);
@@ -86,7 +90,7 @@ export class Inbox {
     if (pending.payload === null) return this.#onPending(pending, null);
     const at = versioned ? controlEnd + 1 : controlEnd;
     if (at >= bytes.length) throw new WireError('the payload is missing', at);
-    if (versioned && bytes[at - 1] !== VERSION) throw new WireError('a payload without its version', at - 1);
+    if (versioned && bytes[at - 1] !== VERSION) throw new WireError('the payload has no version byte', at - 1);
     this.#onPending(pending, bytes.subarray(at));
   }
 }

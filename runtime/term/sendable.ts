@@ -194,9 +194,9 @@ function mapKeyText(key: unknown): string {
 function describeRefused(value: object): string {
   const prototype = Object.getPrototypeOf(value) as { constructor?: unknown };
   if (!Object.hasOwn(prototype, 'constructor') && !(Symbol.toStringTag in prototype))
-    return 'an object that inherits from another (copy it by { ...it })';
+    return 'an object that inherits from another (copy it with { ...value })';
   const { constructor } = prototype;
   const name = typeof constructor === 'function' ? constructor.name : '';
   if (name === '') return 'an instance of a class';
-  return OURS.has(name) ? `a ${name} that is not of this copy of quorate` : `an instance of ${name}`;
+  return OURS.has(name) ? `a ${name} from another copy of quorate` : `an instance of ${name}`;
 }

@@ -8,7 +8,7 @@ import { connect, createSecureContext, createServer, type SecureContextOptions, 
 import { isDeepStrictEqual } from 'node:util';
 import { realEnv, repeat, type TimerHandle } from '../env.ts';
 import { messageOf, runtimeError } from '../errors.ts';
-import type { NodeReportFields } from '../log-messages.ts';
+import { certificateHint, type NodeReportFields } from '../log-messages.ts';
 import type { EventOf } from '../log-table.ts';
 import { showPath } from '../show-path.ts';
 
@@ -135,10 +135,7 @@ function chainOf({ cert, ca }: Pems): readonly X509Certificate[] {
   return chain;
 }
 
-/** Names a certificate of the chain for an error message. */
-function nameIn(chain: readonly X509Certificate[], one: X509Certificate, own: string): string {
-  return one === chain[0] ? own : `the authority ${String(one.subject).replaceAll('\n', ', ')} behind ${own}`;
-}
+const subjectOf = ({ subject }: X509Certificate): string => String(subject).replaceAll('\n', ', ');
 
 /**
  * Rejects a renewed certificate that fails verification because of its dates, or in a role where the previous
@@ -149,11 +146,17 @@ async function assertRenews(former: Pems, next: Pems): Promise<void> {
   const chain = chainOf(next);
   const dates = chain
     .filter((one) => !isValidNow(one))
-    .map((one) => `; ${nameIn(chain, one, 'it')} is valid only from ${one.validFrom} to ${one.validTo}`);
+    .map(
+      (one) =>
+        ` ${one === chain[0] ? 'It' : `Its CA ${subjectOf(one)}`} is valid only from ${one.validFrom} to ${one.validTo}.`,
+    );
   for (const role of ['server', 'client'] as const) {
     const code = after[role];
     if (code === null || (before[role] !== null && dates.length === 0)) continue;
-    throw runtimeError('renewal_rejected', { role, why: explainDistrust(code, 'it') + dates.join('') });
+    throw runtimeError('renewal_rejected', {
+      role,
+      why: `it is not trusted (${code}).${certificateHint(code)}${dates.join('')}`,
+    });
   }
 }
 
@@ -172,7 +175,7 @@ function expiryOf(chain: readonly X509Certificate[], { files }: Pems): Certifica
   return {
     code: Date.parse(first.validTo) > realEnv.systemTime() ? 'tls_expires' : 'tls_expired',
     validTo: first.validTo,
-    ca: first === chain[0] ? null : String(first.subject).replaceAll('\n', ', '),
+    ca: first === chain[0] ? null : subjectOf(first),
     file: files.cert ?? null,
   };
 }
@@ -245,17 +248,4 @@ async function rehearse(context: SecureContextOptions): Promise<Distrust> {
 
 function distrustOf({ authorized, authorizationError }: TLSSocket): string | null {
   return authorized ? null : String(authorizationError);
-}
-
-const MISSING = '; cert or ca lacks an authority';
-const HINTS: Readonly<Record<string, string>> = {
-  INVALID_PURPOSE: '; it has to be for serverAuth and clientAuth',
-  UNABLE_TO_GET_ISSUER_CERT: '; ca needs the root too',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: MISSING,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: MISSING,
-  SELF_SIGNED_CERT_IN_CHAIN: '; its root is not in ca',
-};
-
-function explainDistrust(code: string, which = 'its certificate'): string {
-  return `${which} is not one that our ca vouches for (${code})${HINTS[code] ?? ''}`;
 }

@@ -38,7 +38,7 @@ test('a second copy is warned of once, with both places and what to do', async (
   assert.equal(await program.ended(), 0);
   assert.equal(countOf(program.output(), '[QUORATE_COPIES] Warning'), 1, program.output());
   assert.ok(program.output().includes(`${one} and from ${two}`), program.output());
-  assert.match(program.output(), /Install one for all: `npm ls quorate`/);
+  assert.match(program.output(), /Install a single version: `npm ls quorate`/);
 });
 
 test('one copy loaded by two modules is not', async (t) => {
@@ -90,8 +90,8 @@ test('what fails because of it says so', async (t) => {
     .filter((line) => /^(no_|badarg|not_sendable)/.test(line));
   assert.equal(said.length, 6, program.output());
   for (const line of said.slice(0, 5))
-    assert.ok(line.includes(`loaded 2 times here, from ${one} and from ${two}`), line);
-  assert.match(said[5] ?? '', /a Pid that is not of this copy of quorate at message\.other/);
+    assert.ok(line.includes(`loaded 2 times, from ${one} and from ${two}`), line);
+  assert.match(said[5] ?? '', /a Pid from another copy of quorate at message\.other/);
 });
 
 test('side by side, each with a node of its own, they work, and the warning can be switched off', async (t) => {
@@ -121,5 +121,5 @@ test('the error for a callback result that is not understood mentions the other 
     await quorate.node.run(() => Odd.start()).catch(say);
     await quorate.stop();`;
   const [program] = run(t, body);
-  await program.printed(/it must return .*It may be of another copy/);
+  await program.printed(/it must return .*may be another copy/);
 });

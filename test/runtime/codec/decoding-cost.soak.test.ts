@@ -139,7 +139,7 @@ test('what goes along with a message, and the message, share what one may take',
 test('a map of millions of keys is refused before the first is read', () => {
   assert.throws(
     () => decodeTerm(Buffer.concat([hex('83 74'), size32(3e6), Buffer.alloc(6e6)])),
-    errorWith('bad_frame', { problem: /more than one may/ }),
+    errorWith('bad_frame', { problem: /too much memory or time/ }),
   );
 });
 

@@ -129,7 +129,7 @@ test('app.mts beside a counter.ts that is CommonJS is told what helps, and that 
   for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
   const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
   await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, PATIENCE_MS);
-  await mixed.printed(/It may be of another copy.*put "type": "module"/, PATIENCE_MS);
+  await mixed.printed(/may be another copy.*put "type": "module"/, PATIENCE_MS);
   await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, PATIENCE_MS);
 });
 

@@ -59,9 +59,9 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
     await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
     makeChained(folder, 'expired');
-    await until(() => log.has('tls_unreadable', { detail: /CN=expired behind it is valid only/ }), log.describe);
+    await until(() => log.has('tls_unreadable', { detail: /CN=expired is valid only/ }), log.describe);
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
-    await until(() => log.has('tls_unreadable', { detail: /cert or ca lacks an authority/ }), log.describe);
+    await until(() => log.has('tls_unreadable', { detail: /lacks a CA certificate/ }), log.describe);
     assert.equal(await a.connect(b.name), true);
   });
 
@@ -71,7 +71,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
     appendFileSync(nodePaths.cert, root);
-    await until(() => log.has('tls_unreadable', { detail: /its root is not in ca/ }), log.describe);
+    await until(() => log.has('tls_unreadable', { detail: /root certificate is not in tls.ca/ }), log.describe);
     assert.equal(await b.connect(a.name), false);
     appendFileSync(nodePaths.ca, root);
     await until(() => b.connect(a.name), log.describe);
@@ -100,7 +100,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
     await until(() => b.connect(a.name), log.describe);
     makeCertificate(folder, 'node', 'stranger-authority', HERE, { days: 0 });
-    await until(() => log.has('tls_unreadable', { detail: /it is valid only from/ }), log.describe);
+    await until(() => log.has('tls_unreadable', { detail: /It is valid only from/ }), log.describe);
   });
 
   test('the end of an authority is told before it has come', async (t) => {
