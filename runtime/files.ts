@@ -72,8 +72,8 @@ export function openFolder(place: string, now: () => number): Folder {
     async create(name, isLog = false) {
       if (!isMade) await makeFolder(place);
       isMade = true;
-      const path = join(place, name);
-      return writing(path, await io.open(path, 'w', 0o600), isLog, now);
+      const file = join(place, name);
+      return writing(file, await io.open(file, 'w', 0o600), isLog, now);
     },
     async open(name) {
       // This waits for a write that a killed thread may still have in progress on the I/O thread.

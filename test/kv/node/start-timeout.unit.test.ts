@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { startQuorate, type Quorate } from '../../../kv/index.ts';
 import { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
+import type { Env } from '../../../runtime/index.ts';
 import { LogRecorder } from '../../kit/log.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
@@ -18,7 +19,7 @@ function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log =
     cookie: 'late',
     clusterSize: 1,
     threads: 0,
-    env: Object.assign(env, { folder }),
+    env: Object.assign(env, { folder } satisfies Partial<Env>),
     dataDir: '/data',
     transport: new MemoryNetwork({ env }).transport(),
     logger: log.logger,
