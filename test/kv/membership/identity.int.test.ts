@@ -49,7 +49,7 @@ test('a node with an empty directory replaces the member that had its name', () 
 test('a cloned directory is refused, also after the original has stopped', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'quorate-clone-'));
   t.after(() => rm(root, { recursive: true, force: true }));
-  // Without `folder`, the node uses real files.
+  // Without `directory`, the node uses real files.
   const env = { ...realEnv, folder: undefined as never };
   const original = { env, dataDir: join(root, 'original') };
   const copy = { env, dataDir: join(root, 'copy') };
