@@ -91,7 +91,7 @@ export class Answers {
   }
 
   async #cluster(from: string): Promise<ClusterAnswer> {
-    const nodes = await this.#fresh.get('cluster', () => this.#nodes.look(), 1);
+    const nodes = await this.#fresh.get('cluster', () => this.#nodes.poll(), 1);
     const nowAtMs = this.#node.scheduler.env.systemTime();
     // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
     const isThere = nodes.some(

@@ -56,12 +56,12 @@ export class Collector {
 
   /** Queries all nodes of the cluster. */
   async askAll<T>(question: Question): Promise<readonly (readonly [node: string, heard: Heard<T>])[]> {
-    if (this.#last.size === 0) await this.look();
+    if (this.#last.size === 0) await this.poll();
     return Promise.all(this.#names.map(async (node) => [node, await this.ask<T>(node, question)] as const));
   }
 
   /** Discovers the nodes of the cluster and fetches the report of each. */
-  async look(): Promise<readonly ObservedNode[]> {
+  async poll(): Promise<readonly ObservedNode[]> {
     const heard = new Map<string, Silence | null>();
     for (let next = this.#names; next.length > 0; next = this.#newOnes(heard)) {
       await Promise.all(next.map(async (node) => heard.set(node, await this.#hear(node))));

@@ -64,7 +64,7 @@ export class CommandError extends QuorateError {
 }
 
 /** Runs a command and resolves to its exit code. If the command throws, the error is printed to stderr. */
-export async function endWith(work: () => number | Promise<number>): Promise<number> {
+export async function runToExitCode(work: () => number | Promise<number>): Promise<number> {
   try {
     return await work();
   } catch (thrown) {

@@ -10,7 +10,7 @@
 import { createRequire } from 'node:module';
 import { hasCode } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
-import { endWith, EXIT_CODES } from './exit-codes.ts';
+import { runToExitCode, EXIT_CODES } from './exit-codes.ts';
 import { runNodeCommand } from './node-command.ts';
 import { parseCommand } from './options.ts';
 import { tell } from './print.ts';
@@ -76,6 +76,6 @@ process.stdout.on('error', (error: Error) => {
   process.once('exit', (code) => (process.exitCode = code || EXIT_CODES.failed.code));
 });
 // `process.exit` would discard output that is still buffered for a pipe.
-process.exitCode = await endWith(() => run(parseCommand(process.argv.slice(2))));
+process.exitCode = await runToExitCode(() => run(parseCommand(process.argv.slice(2))));
 // An open stdin would keep the OS process alive.
 process.stdin.destroy();

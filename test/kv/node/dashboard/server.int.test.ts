@@ -301,7 +301,7 @@ test('the dashboard moves a singleton to another node', () =>
   ));
 
 test('data is collected only when a browser requests it', (t) => {
-  const { mock } = t.mock.method(Collector.prototype, 'look');
+  const { mock } = t.mock.method(Collector.prototype, 'poll');
   return withPage(async ([first], ask) => {
     const ticks: unknown[] = [];
     await first?.node.run(() => void cron('meanwhile', 500, ({ tick }) => ticks.push(tick)));

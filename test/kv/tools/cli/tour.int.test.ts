@@ -38,10 +38,10 @@ function writeTour(folder: string, steps: readonly object[]): string {
   writeFileSync(
     program,
     `import { realEnv } from '${url('runtime/env.js')}';
-     import { endWith } from '${url('kv/tools/cli/exit-codes.js')}';
+     import { runToExitCode } from '${url('kv/tools/cli/exit-codes.js')}';
      import { runTourCommand } from '${url('kv/tools/cli/tour-command.js')}';
      const command = { command: 'tour', json: false, repl: false };
-     process.exitCode = await endWith(() => runTourCommand(command, realEnv, ${JSON.stringify(steps)}));`,
+     process.exitCode = await runToExitCode(() => runTourCommand(command, realEnv, ${JSON.stringify(steps)}));`,
   );
   return program;
 }
