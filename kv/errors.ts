@@ -114,24 +114,6 @@ export function writeOnce(isRegister: boolean): StoreError {
   return new StoreError('write_once', 'not-applied', message);
 }
 
-/** `of` is the function that was called; `name` is empty when it is the options as a whole. */
-export function refuseOption(of: string, name: string, text: string): StoreError {
-  const path = name === '' ? 'options' : `options.${name}`;
-  return new StoreError('invalid_value', 'not-applied', `${of}: ${text}`, { details: { path } });
-}
-
-/** A misspelt option would be passed over, and its default taken, without a word. Null: all are known. */
-export function findUnknownOption(
-  options: object,
-  known: Iterable<string>,
-): { readonly name: string; readonly text: string } | null {
-  for (const name in options) {
-    const names = [...known];
-    if (!names.includes(name)) return { name, text: `there is no option ${name}; there are ${names.join(', ')}` };
-  }
-  return null;
-}
-
 /** For reads of records that every node may write: bytes that are no term count as none. */
 export function unlessUnreadable(error: unknown): null {
   if (!hasCode(error, 'bad_frame')) throw error;

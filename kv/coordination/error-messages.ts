@@ -1,5 +1,5 @@
 /** The errors of locks, leaders, singletons, actors and cron, in the format of runtime/error-messages.ts. */
-import { storeErrorFactory, type StoreErrorFactory } from '../errors.ts';
+import { storeErrorFactory, type StoreError, type StoreErrorFactory } from '../errors.ts';
 
 export const COORDINATION_ERRORS = {
   // Waiting for a lock
@@ -118,3 +118,12 @@ export const COORDINATION_ERRORS = {
 } as const;
 
 export const coordinationError: StoreErrorFactory<typeof COORDINATION_ERRORS> = storeErrorFactory(COORDINATION_ERRORS);
+
+export function invalidArgument(operation: string, path: string, expected: string): StoreError {
+  return coordinationError('invalid_argument', 'not-applied', { operation, path, expected });
+}
+
+/** @throws `invalid_value` */
+export function assertArgument(operation: string, path: string, isValid: boolean, expected: string): void {
+  if (!isValid) throw invalidArgument(operation, path, expected);
+}

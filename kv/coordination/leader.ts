@@ -4,12 +4,15 @@ import type { RegisterKey } from '../backends/registers.ts';
 import { accepted, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
 import { within } from '../common/waiting.ts';
+import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../common/options.ts';
 import { coordinationError } from './error-messages.ts';
 import { acquire } from './locks/acquire.ts';
 import type { Hold, LockHold } from './locks/hold.ts';
-import { assertLockOptions, assertWait, type LockOptions, type WaitForLock } from './locks/options.ts';
+import { LOCK_RULES, type LockOptions, type WaitForLock } from './locks/options.ts';
 import { clientAt, currentHolder } from './service/client.ts';
 import { lockKey, type QueueEntry } from './service/queue.ts';
+
+const CURRENT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION };
 
 export interface Leadership<T = unknown> {
   /** Its `signal` aborts when the leadership is lost. Its `token` is higher than those of all earlier leaders. */
@@ -48,7 +51,7 @@ const BUFFERED_MAX = 32;
  */
 async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): Promise<Leadership<T>> {
   const operation = 'leader.campaign';
-  assertLockOptions(operation, options);
+  assertValidOptions(operation, options, LOCK_RULES);
   const data = encodeLeaderValue(operation, value);
   const callerSignal = (options.self ?? currentSelf())?.signal;
   const at = runningScheduler() ?? (await refuseNoNode());
@@ -94,7 +97,7 @@ async function current<T = unknown>(
   options: Pick<WaitForLock, 'signal' | 'timeoutMs'> = {},
 ): Promise<LeaderInfo<T> | null> {
   const operation = 'leader.current';
-  assertWait(operation, options, ['signal', 'timeoutMs']);
+  assertValidOptions(operation, options, CURRENT_RULES);
   const key = lockKey(operation, 'leader', name);
   const at = runningScheduler() ?? (await refuseNoNode());
   const { signal, timeoutMs = Infinity } = options;
@@ -123,7 +126,7 @@ function observe<T = unknown>(
   name: unknown,
   options: Pick<WaitForLock, 'signal'> = {},
 ): AsyncIterableIterator<LeaderInfo<T> | null, undefined> {
-  assertWait('leader.observe', options, ['signal']);
+  assertValidOptions('leader.observe', options, SIGNAL_ONLY);
   const key = lockKey('leader.observe', 'leader', name);
   const ended = new AbortController();
   const events = observeHolders<T>(key, [options.signal, ended.signal, currentSelf()?.signal]);

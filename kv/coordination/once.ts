@@ -13,9 +13,10 @@ import { aborted } from '../errors.ts';
 import { encodeValue } from '../key.ts';
 import { Turn } from '../common/key-turns.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
-import { coordinationError } from './error-messages.ts';
+import { assertValidOptions } from '../common/options.ts';
+import { assertArgument, coordinationError } from './error-messages.ts';
 import type { Hold } from './locks/hold.ts';
-import { assertWait, type WaitForLock } from './locks/options.ts';
+import { WAIT_RULES, type WaitForLock } from './locks/options.ts';
 import { runWithLocks } from './locks/with-lock.ts';
 import { log } from './log-messages.ts';
 import { retryUntilAvailable } from './retry.ts';
@@ -49,13 +50,8 @@ export async function once<T>(
 ): Promise<T> {
   const key = registerKey('once', '$once', 'result', name);
   const lockName = copyTerm(name);
-  if (typeof fn !== 'function')
-    throw coordinationError('invalid_argument', 'not-applied', {
-      operation: 'once',
-      path: 'fn',
-      expected: 'a function',
-    });
-  assertWait('once', options);
+  assertArgument('once', 'fn', typeof fn === 'function', 'a function');
+  assertValidOptions('once', options, WAIT_RULES);
   const at = runningScheduler() ?? (await refuseNoNode());
   const self = currentSelf();
   const caller = self && at.find(self.pid);

@@ -1,10 +1,21 @@
 /** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
 import { isAtom, isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
 import { presentEnv, unwrapSelf } from '../../../runtime/internal.ts';
-import { findUnknownOption } from '../../errors.ts';
 import { accepted, encodeKey, invalid, isName, type Checked } from '../../key.ts';
 import type { Guard, Key } from '../../paxos/messages.ts';
 import { acceptorName } from '../../common/bucket-names.ts';
+import {
+  ANY,
+  BOOLEAN,
+  DURATION,
+  findInvalidOption,
+  isPositive,
+  oneOf,
+  POSITIVE_INTEGER,
+  SIGNAL,
+  type OptionRule,
+  type OptionRules,
+} from '../../common/options.ts';
 import { createPrefix, type Selector } from '../../common/selector.ts';
 import { lossOf, readHolding, type UnderLock } from './holding.ts';
 
@@ -107,29 +118,31 @@ const EVENTS_MAX_DEFAULT = 1000;
 /** The bucket that is used when none is given. */
 export const DEFAULT_BUCKET = 'PaxosKV';
 
-const COMMON: readonly string[] = ['bucket', 'noQuorum', 'signal', 'timeoutMs'];
-const OF_GET: ReadonlySet<string> = new Set([...COMMON, 'default']);
-const OF_STATUS: ReadonlySet<string> = new Set(['bucket', 'signal', 'timeoutMs']);
-const OF_WAIT: ReadonlySet<string> = new Set(['signal', 'timeoutMs']);
-const OF_SCAN: ReadonlySet<string> = new Set(['bucket', 'signal', 'prefix', 'limit']);
-const OF_KEYS: ReadonlySet<string> = new Set([...OF_SCAN, 'timeoutMs', 'strict']);
-const OF_WATCH: ReadonlySet<string> = new Set(['bucket', 'signal', 'eventsMax']);
-const OF_REGISTER: ReadonlySet<string> = new Set(COMMON);
-const OF_HOLDING: ReadonlySet<string> = new Set([...COMMON, 'holding']);
-const OF_PUT: ReadonlySet<string> = new Set([...OF_HOLDING, 'pid', 'node', 'key', 'ttlMs', 'until']);
+const BUCKET: OptionRule = [isBucketName, "the name of a bucket, such as 'jobs'"];
+const LIMIT: OptionRule = [(limit) => isPositive(limit) && Math.floor(limit) === limit, 'a whole number from 1'];
+
+const WAIT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION };
+const STATUS_RULES: OptionRules = { bucket: BUCKET, ...WAIT_RULES };
+const COMMON_RULES: OptionRules = { ...STATUS_RULES, noQuorum: oneOf('return', 'retry', 'fail') };
+const GET_RULES: OptionRules = { ...COMMON_RULES, default: ANY };
+const HOLDING_RULES: OptionRules = { ...COMMON_RULES, holding: ANY };
+const PUT_RULES: OptionRules = { ...HOLDING_RULES, pid: ANY, node: ANY, key: ANY, ttlMs: ANY, until: ANY };
+const SCAN_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, prefix: ANY, limit: LIMIT };
+const KEYS_RULES: OptionRules = { ...SCAN_RULES, timeoutMs: DURATION, strict: BOOLEAN };
+const WATCH_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, eventsMax: POSITIVE_INTEGER };
 
 export function readGetOptions(options: GetOptions): Checked<ReadOptions> {
-  return readCommon(options, OF_GET);
+  return readCommon(options, GET_RULES);
 }
 
 /** Of operations that reject. @throws `invalid_value` */
 export function registerOptions(of: string, options: RegisterOptions): ReadOptions {
-  return accepted(of, readCommon(options, OF_REGISTER));
+  return accepted(of, readCommon(options, COMMON_RULES));
 }
 
 /** The same, with a lock. @throws `invalid_value`, `lock_lost` */
 export function holdingOptions(of: string, options: RegisterOptions & UnderLock): ReadGuarded {
-  const read = accepted(of, readCommon(options, OF_HOLDING));
+  const read = accepted(of, readCommon(options, HOLDING_RULES));
   const guard = accepted(of, readHolding(options.holding));
   assertHeld(options);
   return { ...read, guard };
@@ -148,46 +161,39 @@ function assertHeld({ holding }: UnderLock): void {
 }
 
 export function readWatchOptions(options: WatchOptions): Checked<ReadOptions & { readonly eventsMax: number }> {
-  const read = readCommon(options as CommonOptions, OF_WATCH);
+  const read = readCommon(options as CommonOptions, WATCH_RULES);
   if (!read.ok) return read;
   const { eventsMax = EVENTS_MAX_DEFAULT } = options;
-  if (!Number.isSafeInteger(eventsMax) || eventsMax < 1)
-    return invalid('options.eventsMax', 'eventsMax must be a whole number from 1');
   return { ok: true, value: { ...read.value, eventsMax } };
 }
 
 export function readStatusOptions(options: StatusOptions): Checked<ReadOptions> {
-  return readCommon(options, OF_STATUS);
+  return readCommon(options, STATUS_RULES);
 }
 
 export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Checked<ReadOptions> {
-  const read = readCommon(options, OF_WAIT);
-  return read.ok ? readCommon({ ...options, timeoutMs: options.timeoutMs ?? Infinity, bucket }, OF_STATUS) : read;
+  const read = readCommon(options, WAIT_RULES);
+  return read.ok ? readCommon({ ...options, timeoutMs: options.timeoutMs ?? Infinity, bucket }, STATUS_RULES) : read;
 }
 
 /** Which keys, and how many at most. */
 type ReadListing = ReadOptions & { readonly selector: Selector | null; readonly limit: number };
 
-export function readScanOptions(options: ScanOptions, names: ReadonlySet<string> = OF_SCAN): Checked<ReadListing> {
-  const read = readCommon(options as CommonOptions, names);
+export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_RULES): Checked<ReadListing> {
+  const read = readCommon(options as CommonOptions, rules);
   if (!read.ok) return read;
   const { prefix, limit = Infinity } = options;
-  if (!(limit > 0) || (limit !== Infinity && !Number.isInteger(limit)))
-    return invalid('options.limit', 'limit must be a whole number from 1');
   const selector = prefix === undefined ? null : createPrefix(prefix, 'options.prefix');
   if (selector !== null && !selector.ok) return selector;
   return { ok: true, value: { ...read.value, selector: selector?.value ?? null, limit } };
 }
 
 export function readKeysOptions(options: KeysOptions): Checked<ReadListing> {
-  const read = readScanOptions(options, OF_KEYS);
-  if (read.ok && options.strict !== undefined && typeof options.strict !== 'boolean')
-    return invalid('options.strict', 'strict must be true or false');
-  return read;
+  return readScanOptions(options, KEYS_RULES);
 }
 
 export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
-  const common = readCommon(options, OF_PUT);
+  const common = readCommon(options, PUT_RULES);
   if (!common.ok) return common;
   const { node, key, holding } = options;
   const pid = unwrapSelf(options.pid);
@@ -237,23 +243,17 @@ function readUntil(until: number): Checked<number> {
   return { ok: true, value: until };
 }
 
-function readCommon(options: CommonOptions, known: ReadonlySet<string>): Checked<ReadOptions> {
-  if (typeof options !== 'object' || options === null) return invalid('options', 'options must be an object');
-  const unknown = findUnknownOption(options, known);
-  if (unknown !== null) return invalid(`options.${unknown.name}`, unknown.text);
-  const { bucket = DEFAULT_BUCKET, noQuorum = 'return', signal, timeoutMs } = options;
+/** The registered names of the bucket's processes are longer than its own name, and must fit into an atom. */
+function isBucketName(bucket: unknown): boolean {
   const name = isAtom(bucket) ? bucket.name : bucket;
-  // its processes have longer names
-  if (typeof name !== 'string' || name === '' || !isName(acceptorName(name)))
-    return invalid('options.bucket', "bucket must be the name of a bucket, a text such as 'jobs'");
-  if (signal !== undefined && !(signal instanceof AbortSignal))
-    return invalid('options.signal', 'signal must be an AbortSignal');
-  if (noQuorum !== 'return' && noQuorum !== 'retry' && noQuorum !== 'fail') {
-    return invalid('options.noQuorum', "noQuorum must be 'return', 'retry' or 'fail'");
-  }
-  if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0)) {
-    return invalid('options.timeoutMs', 'timeoutMs must be a number of milliseconds');
-  }
+  return typeof name === 'string' && name !== '' && isName(acceptorName(name));
+}
+
+function readCommon(options: CommonOptions, rules: OptionRules): Checked<ReadOptions> {
+  const found = findInvalidOption(options, rules);
+  if (found !== null) return found;
+  const { bucket = DEFAULT_BUCKET, noQuorum, timeoutMs } = options;
+  const name = isAtom(bucket) ? bucket.name : bucket;
   return {
     ok: true,
     value: { bucket: name, timeoutMs: timeoutMs ?? (noQuorum === 'retry' ? Infinity : TIMEOUT_MS_DEFAULT) },

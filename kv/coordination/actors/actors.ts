@@ -18,14 +18,15 @@ import { nameInKey } from '../../backends/registers.ts';
 import { accepted, decodeValue, encodeValue } from '../../key.ts';
 import { presentScheduler } from '../../common/scheduler.ts';
 import { within } from '../../common/waiting.ts';
-import { coordinationError } from '../error-messages.ts';
+import { assertArgument, coordinationError } from '../error-messages.ts';
 import { callService, isServiceExpected, noServiceError } from '../service/client.ts';
+import { assertValidOptions, SIGNAL_ONLY } from '../../common/options.ts';
 import { construct, type Actor, type ActorClass, type ActorContext, type ActorState, type ActorStub } from './actor.ts';
 import { Caller } from './caller.ts';
 import { superviseHost, type LocalType } from './host.ts';
 import { currentPath } from './instance.ts';
 import { labelOf, PID } from './messages.ts';
-import { assertArgument, assertCallOptions, assertSignalOption, CALL_MS_MAX, define } from './options.ts';
+import { assertCallOptions, CALL_MS_MAX, define } from './options.ts';
 import type { ActorCallOptions, ActorsOptions, Definition } from './options.ts';
 import { actorKey, actorPrefix, exists, type StoredActor } from './record.ts';
 import { watchState } from './watch.ts';
@@ -179,7 +180,7 @@ async function* watch(
 ): AsyncGenerator<unknown, void> {
   const { type } = definition;
   assertKey(`${type}.watch`, key);
-  assertSignalOption(`${type}.watch`, options);
+  assertValidOptions(`${type}.watch`, options, SIGNAL_ONLY);
   for await (const state of watchState(presentScheduler(), actorKey(type, key), options.signal))
     yield state === null ? initialState(definition, key) : decodeValue(state);
 }
@@ -194,7 +195,7 @@ function initialState({ type, Class }: Definition, key: string): unknown {
 }
 
 async function listKeys(type: string, options: Pick<ActorCallOptions, 'signal'>): Promise<string[]> {
-  assertSignalOption(`${type}.keys`, options);
+  assertValidOptions(`${type}.keys`, options, SIGNAL_ONLY);
   const at = presentScheduler();
   const listing = callService(at, { kind: 'list', prefix: actorPrefix(type) }, Infinity);
   const found = (await within(listing, at.env, Infinity, options.signal)) ?? [];

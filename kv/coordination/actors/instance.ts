@@ -4,10 +4,10 @@ import { createHash } from 'node:crypto';
 import { innerOf, isPlain, isSendable, isThenable, type Resident } from '../../../runtime/internal.ts';
 import { asStoreError } from '../../errors.ts';
 import { accepted, decodeValue, encodeValue } from '../../key.ts';
-import { coordinationError } from '../error-messages.ts';
+import { assertArgument, coordinationError } from '../error-messages.ts';
 import { construct, type Actor, type ActorContext } from './actor.ts';
 import { failed, hasReturned, labelOf, returned, threw, type Outcome, type PathStep } from './messages.ts';
-import { assertArgument, type Definition } from './options.ts';
+import { type Definition } from './options.ts';
 import type { ActorRecord, ActorTimer } from './record.ts';
 
 export interface Invocation {

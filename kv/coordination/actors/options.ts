@@ -1,8 +1,16 @@
 /** The options of `actors` and of its stubs. An invalid option is an `invalid_value` that names it. */
-import { findUnknownOption, refuseOption } from '../../errors.ts';
 import { isName } from '../../key.ts';
-import { isFlag, isText, type Shape } from '../../common/shape.ts';
-import { coordinationError } from '../error-messages.ts';
+import {
+  assertValidOptions,
+  BOOLEAN,
+  invalidOption,
+  isPositive,
+  SIGNAL,
+  type OptionRule,
+  type OptionRules,
+} from '../../common/options.ts';
+import { isText } from '../../common/shape.ts';
+import { assertArgument } from '../error-messages.ts';
 import { Actor, methodsOf, type ActorClass } from './actor.ts';
 
 export interface ActorsOptions {
@@ -45,23 +53,18 @@ export interface Definition extends Required<ActorsOptions> {
 /** No caller waits longer, so the results of calls can be forgotten and a method that takes longer is stuck. */
 export const CALL_MS_MAX = 300_000;
 
-type Rules = Readonly<Record<string, readonly [isValid: Shape, expected: string]>>;
-
-const isPositive: Shape = (value) => typeof value === 'number' && value > 0;
-const TIMEOUT = [
-  (value: unknown): boolean => isPositive(value) && (value as number) <= CALL_MS_MAX,
+const TIMEOUT: OptionRule = [
+  (ms) => isPositive(ms) && ms <= CALL_MS_MAX,
   `a positive number of milliseconds up to ${CALL_MS_MAX}`,
-] as const;
-const SIGNAL = [(value: unknown): boolean => value instanceof AbortSignal, 'an AbortSignal'] as const;
-
-const TYPE_RULES: Rules = {
+];
+const TYPE_RULES: OptionRules = {
   idleMs: [isPositive, 'a positive number of milliseconds'],
   timeoutMs: TIMEOUT,
   queueMax: [isPositive, 'a positive number'],
   wakeupsPerSecond: [isPositive, 'a positive number'],
-  host: [isFlag, 'true or false'],
+  host: BOOLEAN,
 };
-const CALL_RULES: Rules = {
+const CALL_RULES: OptionRules = {
   timeoutMs: TIMEOUT,
   signal: SIGNAL,
   idempotencyKey: [(value) => isText(value) && value !== '', 'a string that is not empty'],
@@ -73,34 +76,14 @@ export function define(type: string, Class: ActorClass, options: ActorsOptions):
   assertArgument('actors', 'type', isName(type), 'a string of 1 to 255 characters');
   const isActor = typeof Class === 'function' && Class.prototype instanceof Actor;
   assertArgument('actors', 'Class', isActor, 'a class that extends Actor');
-  assertRules('actors', options, TYPE_RULES);
+  assertValidOptions('actors', options, TYPE_RULES);
   const { idleMs = 60_000, timeoutMs = 30_000, queueMax = 1000, wakeupsPerSecond = 1000, host = true } = options;
   return { type, Class, methods: methodsOf(Class), idleMs, timeoutMs, queueMax, wakeupsPerSecond, host };
 }
 
 /** @throws `invalid_value` */
 export function assertCallOptions(operation: string, options: ActorCallOptions): void {
-  assertRules(operation, options, CALL_RULES);
+  assertValidOptions(operation, options, CALL_RULES);
   if (options.firstSentAt !== undefined && options.idempotencyKey === undefined)
-    throw refuseOption(operation, 'firstSentAt', 'firstSentAt needs an idempotencyKey');
-}
-
-/** @throws `invalid_value` */
-export function assertSignalOption(operation: string, options: Pick<ActorCallOptions, 'signal'>): void {
-  assertRules(operation, options, { signal: SIGNAL });
-}
-
-/** @throws `invalid_value` */
-export function assertArgument(operation: string, path: string, isValid: boolean, expected: string): void {
-  if (!isValid) throw coordinationError('invalid_argument', 'not-applied', { operation, path, expected });
-}
-
-function assertRules(operation: string, options: object, rules: Rules): void {
-  if (typeof options !== 'object' || options === null) throw refuseOption(operation, '', 'options must be an object');
-  const unknown = findUnknownOption(options, Object.keys(rules));
-  if (unknown !== null) throw refuseOption(operation, unknown.name, unknown.text);
-  for (const [name, value] of Object.entries(options)) {
-    const [isValid, expected] = rules[name] as Rules[string];
-    if (value !== undefined && !isValid(value)) throw refuseOption(operation, name, `${name} must be ${expected}`);
-  }
+    throw invalidOption(operation, 'options.firstSentAt', 'firstSentAt needs an idempotencyKey');
 }

@@ -2,16 +2,17 @@
 import { abortWith, onAbort, runningScheduler, type Scheduler } from '../../../runtime/internal.ts';
 import { stateOfHolder } from '../../../supervisors/start/start.ts';
 import { KEEP, prefixOf } from '../../backends/registers.ts';
-import { aborted, findUnknownOption, refuseOption, StoreError } from '../../errors.ts';
+import { aborted, StoreError } from '../../errors.ts';
 import { presentScheduler, refuseNoNode } from '../../common/scheduler.ts';
-import { coordinationError } from '../error-messages.ts';
+import { assertArgument, coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
 import { isServiceExpected, noServiceError } from '../service/client.ts';
 import { registersAt } from '../service/remote-registers.ts';
+import { assertValidOptions, SIGNAL_ONLY } from '../../common/options.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
-import { assertName, invalidArgument, readPlan, type ScheduleOptions } from './options.ts';
+import { assertName, readPlan, type ScheduleOptions } from './options.ts';
 import { DUE_MAX, enqueue, hasTick, manualTick, setPaused, type ScheduleRecord } from './record.ts';
 import { parseRecord, POLL_MS, recordKeyOf, ScheduleRegister, type Step } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
@@ -41,7 +42,7 @@ const UNCLAIMED_POLLS = 3;
 
 function start(name: string, when: string | number | Date, job: Job, options: ScheduleOptions = {}): Scheduled {
   assertName('cron', name);
-  if (typeof job !== 'function') throw invalidArgument('job', 'a function, as in cron(name, when, job)');
+  assertArgument('cron', 'job', typeof job === 'function', 'a function, as in cron(name, when, job)');
   const at = presentScheduler();
   const plan = readPlan(when, options, at.env.systemTime());
   if (!isServiceExpected(at)) throw noServiceError(at);
@@ -116,8 +117,7 @@ export async function runAndWait(
   onUnclaimed: (at: Scheduler) => void,
 ): Promise<PastTick> {
   assertName('cron.run', name);
-  const unknown = findUnknownOption(options, ['signal']);
-  if (unknown !== null) throw refuseOption('cron.run', unknown.name, unknown.text);
+  assertValidOptions('cron.run', options, SIGNAL_ONLY);
   const at = runningScheduler() ?? (await refuseNoNode());
   const tick = manualTick(name, at.env.systemTime());
   const queued = await updateExisting('cron.run', name, (record) => enqueue(record, tick), options.signal);

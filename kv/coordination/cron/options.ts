@@ -1,6 +1,6 @@
 /** The arguments of `cron`, and their validation. */
-import { findUnknownOption, refuseOption, type StoreError } from '../../errors.ts';
-import { coordinationError } from '../error-messages.ts';
+import { assertValidOptions, oneOf, SIGNAL, type OptionRules } from '../../common/options.ts';
+import { coordinationError, invalidArgument } from '../error-messages.ts';
 import type { Plan } from './record.ts';
 import { dateOf, findSyntaxError, tickAfter } from './ticks.ts';
 
@@ -38,7 +38,6 @@ export const CHOICES = {
   overlap: ['skip', 'queue', 'allow', 'replace'],
   onDeath: ['report', 'again'],
 } as const;
-const OPTION_NAMES: readonly string[] = [...Object.keys(CHOICES), 'timeZone', 'timeoutMs', 'jitterMs', 'signal'];
 const INTERVAL_MS_MIN = 100;
 /** The limit for durations that are added to an instant, so that the sum is a valid `Date`. */
 const CENTURY_MS = 100 * 366 * 24 * 3_600_000;
@@ -49,34 +48,29 @@ export const isDelay = (ms: unknown): boolean => typeof ms === 'number' && ms >=
 export const isInterval = (ms: unknown): boolean =>
   Number.isInteger(ms) && isDelay(ms) && Number(ms) >= INTERVAL_MS_MIN;
 
-export function invalidArgument(path: string, expected: string, operation = 'cron'): StoreError {
-  return coordinationError('invalid_argument', 'not-applied', { operation, path, expected });
-}
+const RULES: OptionRules = {
+  missed: oneOf(...CHOICES.missed),
+  overlap: oneOf(...CHOICES.overlap),
+  onDeath: oneOf(...CHOICES.onDeath),
+  timeZone: [
+    (timeZone) => typeof timeZone === 'string' && findSyntaxError({ when: INTERVAL_MS_MIN, timeZone }) === null,
+    "the name of a time zone, such as 'Europe/Berlin'",
+  ],
+  timeoutMs: [(ms) => ms === null || (isDelay(ms) && ms !== 0), 'a positive number of milliseconds, up to a century'],
+  jitterMs: [isDelay, 'a number of milliseconds, up to a century'],
+  signal: SIGNAL,
+};
 
 export function assertName(operation: string, name: unknown): void {
   if (typeof name !== 'string' || name === '' || name.length > NAME_LENGTH_MAX)
-    throw invalidArgument('name', `a string of 1 to ${NAME_LENGTH_MAX} characters`, operation);
+    throw invalidArgument(operation, 'name', `a string of 1 to ${NAME_LENGTH_MAX} characters`);
 }
 
 /** @throws `invalid_value` */
 export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Plan {
-  if (typeof options !== 'object' || (options as unknown) === null) throw invalidArgument('options', 'an object');
-  const unknown = findUnknownOption(options, OPTION_NAMES);
-  if (unknown !== null) throw refuseOption('cron', unknown.name, unknown.text);
-  for (const [name, choices] of Object.entries<readonly string[]>(CHOICES)) {
-    const given = options[name as keyof typeof CHOICES];
-    if (given !== undefined && !choices.includes(given))
-      throw invalidArgument(`options.${name}`, `one of ${choices.join(', ')}`);
-  }
+  assertValidOptions('cron', options, RULES);
   const { missed = 'skip', overlap = 'skip', onDeath = 'report' } = options;
-  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0, signal } = options;
-  if (timeoutMs !== null && !(isDelay(timeoutMs) && timeoutMs > 0))
-    throw invalidArgument('options.timeoutMs', 'a positive number of milliseconds, up to a century');
-  if (!isDelay(jitterMs)) throw invalidArgument('options.jitterMs', 'a number of milliseconds, up to a century');
-  if (signal !== undefined && !(signal instanceof AbortSignal))
-    throw invalidArgument('options.signal', 'an AbortSignal');
-  if (typeof timeZone !== 'string' || findSyntaxError({ when: INTERVAL_MS_MIN, timeZone }) !== null)
-    throw invalidArgument('options.timeZone', "the name of a time zone, such as 'Europe/Berlin'");
+  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0 } = options;
   return { when: readWhen(when, timeZone, nowMs), timeZone, missed, overlap, onDeath, timeoutMs, jitterMs };
 }
 
@@ -86,6 +80,7 @@ function readWhen(when: unknown, timeZone: string, nowMs: number): string | numb
   if (when instanceof Date && dateOf(when.toJSON()) !== null) return when.toISOString();
   if (typeof when !== 'string')
     throw invalidArgument(
+      'cron',
       'when',
       `a cron expression, a valid Date, or whole milliseconds from ${INTERVAL_MS_MIN} to a century`,
     );

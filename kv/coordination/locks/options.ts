@@ -1,7 +1,15 @@
 /** The options of locks. An invalid option is an `invalid_value` that names it, and nothing is requested. */
 import { isPid, type Self } from '../../../runtime/index.ts';
-import { findUnknownOption, refuseOption } from '../../errors.ts';
-import { isWait } from '../../common/shape.ts';
+import {
+  assertValidOptions,
+  BOOLEAN,
+  DURATION,
+  invalidOption,
+  isPositive,
+  oneOf,
+  SIGNAL,
+  type OptionRules,
+} from '../../common/options.ts';
 import type { LockRequest } from '../service/messages.ts';
 import { SHARED } from '../service/queue.ts';
 
@@ -34,47 +42,29 @@ export interface WithLockOptions extends WaitForLock {
   readonly steal?: boolean;
 }
 
-const WAIT_OPTIONS: readonly string[] = ['signal', 'timeoutMs', 'takeover'];
-const LOCK_OPTIONS = [...WAIT_OPTIONS, 'self'];
-const WITH_LOCK_OPTIONS = [...WAIT_OPTIONS, 'mode', 'permits', 'ifAvailable', 'steal'];
-
-/** @throws `invalid_value` */
-export function assertWait(operation: string, options: WaitForLock, known: readonly string[] = WAIT_OPTIONS): void {
-  if (typeof options !== 'object' || options === null) throw refuseOption(operation, '', 'options must be an object');
-  const unknown = findUnknownOption(options, known);
-  if (unknown !== null) throw refuseOption(operation, unknown.name, unknown.text);
-  const { signal, timeoutMs, takeover = 'exclusive' } = options;
-  if (signal !== undefined && !(signal instanceof AbortSignal))
-    throw refuseOption(operation, 'signal', 'signal must be an AbortSignal');
-  if (timeoutMs !== undefined && !isWait(timeoutMs))
-    throw refuseOption(operation, 'timeoutMs', 'timeoutMs must be a number of milliseconds');
-  if (takeover !== 'exclusive' && takeover !== 'fenced')
-    throw refuseOption(operation, 'takeover', "takeover must be 'exclusive' or 'fenced'");
-}
-
-/** @throws `invalid_value` */
-export function assertLockOptions(operation: string, options: LockOptions): void {
-  assertWait(operation, options, LOCK_OPTIONS);
-  if (options.self !== undefined && !isPid((options.self as Partial<Self> | null)?.pid))
-    throw refuseOption(operation, 'self', "self must be the argument of a process's function");
-}
+export const WAIT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION, takeover: oneOf('exclusive', 'fenced') };
+export const LOCK_RULES: OptionRules = {
+  ...WAIT_RULES,
+  self: [(self) => isPid((self as Partial<Self> | null)?.pid), "the argument of a process's function"],
+};
+const WITH_LOCK_RULES: OptionRules = {
+  ...WAIT_RULES,
+  mode: oneOf('exclusive', 'shared'),
+  permits: [(count) => isPositive(count) && Number.isInteger(count) && count < SHARED, 'a positive integer'],
+  ifAvailable: BOOLEAN,
+  steal: BOOLEAN,
+};
 
 /** @throws `invalid_value` */
 export function readWithLockOptions(
   operation: string,
   options: WithLockOptions,
 ): Pick<LockRequest, 'permits' | 'mode' | 'isFenced'> {
-  assertWait(operation, options, WITH_LOCK_OPTIONS);
+  assertValidOptions(operation, options, WITH_LOCK_RULES);
   const { mode, permits, ifAvailable = false, steal = false } = options;
-  if (mode !== undefined && mode !== 'exclusive' && mode !== 'shared')
-    throw refuseOption(operation, 'mode', "mode must be 'exclusive' or 'shared'");
-  if (permits !== undefined && (!Number.isSafeInteger(permits) || permits < 1 || permits >= SHARED))
-    throw refuseOption(operation, 'permits', 'permits must be a positive integer');
   if (mode !== undefined && permits !== undefined)
-    throw refuseOption(operation, 'permits', 'pass either mode or permits');
-  if (typeof ifAvailable !== 'boolean' || typeof steal !== 'boolean')
-    throw refuseOption(operation, 'ifAvailable', 'ifAvailable and steal must be true or false');
-  if (ifAvailable && steal) throw refuseOption(operation, 'steal', 'pass either ifAvailable or steal');
+    throw invalidOption(operation, 'options.permits', 'pass either mode or permits');
+  if (ifAvailable && steal) throw invalidOption(operation, 'options.steal', 'pass either ifAvailable or steal');
   return {
     permits: permits ?? (mode === 'shared' ? SHARED : 1),
     mode: steal ? 'steal' : ifAvailable ? 'ifAvailable' : 'wait',

@@ -9,9 +9,10 @@ import { KeyMap } from '../../key-map.ts';
 import { fenceKey, type FenceOptions, type HoldState } from '../../store/fence.ts';
 import { coordinationError } from '../error-messages.ts';
 import { lockKey } from '../service/queue.ts';
+import { assertValidOptions } from '../../common/options.ts';
 import { acquire, limitWait, type Acquisition } from './acquire.ts';
 import type { Hold, LockHold } from './hold.ts';
-import { assertLockOptions, type LockOptions } from './options.ts';
+import { LOCK_RULES, type LockOptions } from './options.ts';
 
 const LOCK_LOST = nameAtom('lock_lost');
 
@@ -63,7 +64,7 @@ export function isLockLostReason(reason: unknown): boolean {
  */
 export async function lock(key: unknown, options: LockOptions = {}): Promise<Hold> {
   const operation = 'Paxtor.lock';
-  assertLockOptions(operation, options);
+  assertValidOptions(operation, options, LOCK_RULES);
   const self = options.self ?? callingProcess();
   const at = innerOf(self).scheduler;
   const encoded = lockKey(operation, 'lock', key);

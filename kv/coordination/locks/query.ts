@@ -10,8 +10,11 @@ import { coordinationError } from '../error-messages.ts';
 import { callService } from '../service/client.ts';
 import type { LiveEntry } from '../service/messages.ts';
 import { lockPrefix, SHARED, type LockKind } from '../service/queue.ts';
-import { assertWait, type WaitForLock } from './options.ts';
+import { ANY, assertValidOptions, DURATION, SIGNAL, type OptionRules } from '../../common/options.ts';
+import { type WaitForLock } from './options.ts';
 import { runWithLocks } from './with-lock.ts';
+
+const QUERY_RULES: OptionRules = { prefix: ANY, signal: SIGNAL, timeoutMs: DURATION };
 
 export interface LockQueryOptions extends Pick<WaitForLock, 'signal' | 'timeoutMs'> {
   /** Only keys that begin with this string, or with these elements of an array or tuple. */
@@ -58,7 +61,7 @@ export function queryLocks(options: LockQueryOptions = {}): Promise<LockStatus[]
 /** The same for the locks behind leaders and singletons. */
 export async function listLocks(kind: LockKind, options: LockQueryOptions = {}): Promise<LockStatus[]> {
   const operation = 'Paxtor.query';
-  assertWait(operation, options, ['prefix', 'signal', 'timeoutMs']);
+  assertValidOptions(operation, options, QUERY_RULES);
   const { prefix, signal, timeoutMs = Infinity } = options;
   const selects = prefix === undefined ? null : selectsOf(accepted(operation, createPrefix(prefix, 'options.prefix')));
   const at = runningScheduler() ?? (await refuseNoNode());

@@ -28,7 +28,7 @@ import type {
 import type { ArgsOf } from '../../../supervisors/server/gen-server-types.ts';
 import { inTurn, sendAs } from '../../../supervisors/start/names.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { refuseOption } from '../../errors.ts';
+import { invalidOption } from '../../common/options.ts';
 import { KeyMap } from '../../key-map.ts';
 import { accepted, invalid } from '../../key.ts';
 import { inCallerOrHelper } from '../../common/processes.ts';
@@ -141,9 +141,9 @@ export function name(key: unknown, spec: SingletonSpec, options: SingletonOption
     lockKey: singletonKey(operation, key),
   };
   if (ref.sent === null && (ref.placement ?? 'local') !== 'local')
-    throw refuseOption(
+    throw invalidOption(
       operation,
-      'placement',
+      'options.placement',
       'a function runs only on its own node; pass a class or { module, exported, args }',
     );
   if (eager) standByOnce(presentScheduler(), ref);

@@ -1,5 +1,13 @@
 /** The options of singletons. An invalid option is an `invalid_value` that names it. */
-import { findUnknownOption, refuseOption } from '../../errors.ts';
+import {
+  assertValidOptions,
+  BOOLEAN,
+  invalidOption,
+  isPositive,
+  POSITIVE_INTEGER,
+  type OptionRules,
+} from '../../common/options.ts';
+import { isText } from '../../common/shape.ts';
 import type { SingletonPlacement } from './placement.ts';
 
 export interface SingletonOptions {
@@ -24,28 +32,23 @@ export interface CheckedSingletonOptions {
   readonly waitingMax: number;
 }
 
-const NAMES: readonly string[] = ['eager', 'placement', 'idleMs', 'timeoutMs', 'waitingMax', 'classId'];
+const RULES: OptionRules = {
+  eager: BOOLEAN,
+  placement: [
+    (placement) => placement === 'local' || placement === 'hash' || typeof placement === 'function',
+    "'local', 'hash' or a function that chooses a node",
+  ],
+  idleMs: [(ms) => ms === null || (isPositive(ms) && ms < Infinity), 'a positive number of milliseconds'],
+  timeoutMs: [isPositive, 'a positive number of milliseconds'],
+  waitingMax: POSITIVE_INTEGER,
+  classId: [isText, 'a string'],
+};
 
 /** @throws `invalid_value` */
 export function readSingletonOptions(operation: string, options: SingletonOptions): CheckedSingletonOptions {
-  const check = (isValid: boolean, name: string, text: string): void => {
-    if (!isValid) throw refuseOption(operation, name, text);
-  };
-  check(typeof options === 'object' && options !== null, '', 'options must be an object');
-  const unknown = findUnknownOption(options, NAMES);
-  if (unknown !== null) throw refuseOption(operation, unknown.name, unknown.text);
-  const { eager = false, placement, idleMs = null, timeoutMs = 10_000, waitingMax = 10_000, classId = '' } = options;
-  check(typeof eager === 'boolean', 'eager', 'eager must be true or false');
-  check(
-    idleMs === null || (Number.isFinite(idleMs) && idleMs > 0),
-    'idleMs',
-    'idleMs must be a positive number of milliseconds',
-  );
-  check(!eager || idleMs === null, 'idleMs', 'an eager singleton always runs, so pass either idleMs or eager');
-  const isPlacement = [undefined, 'local', 'hash'].includes(placement as string) || typeof placement === 'function';
-  check(isPlacement, 'placement', "placement must be 'local', 'hash' or a function that chooses a node");
-  check(typeof timeoutMs === 'number' && timeoutMs > 0, 'timeoutMs', 'timeoutMs must be a number of milliseconds');
-  check(Number.isSafeInteger(waitingMax) && waitingMax > 0, 'waitingMax', 'waitingMax must be a positive integer');
-  check(typeof classId === 'string', 'classId', 'classId must be a string');
+  assertValidOptions(operation, options, RULES);
+  const { eager = false, placement, idleMs = null, timeoutMs = 10_000, waitingMax = 10_000 } = options;
+  if (eager && idleMs !== null)
+    throw invalidOption(operation, 'options.idleMs', 'an eager singleton always runs, so pass either idleMs or eager');
   return { eager, placement, idleMs, timeoutMs, waitingMax };
 }

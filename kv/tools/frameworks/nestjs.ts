@@ -1,5 +1,5 @@
 /** `quorate/nestjs`: a module that runs a node, and a decorator that makes a `@Cron` method run once per tick. */
-import { invalidArgument } from '../../coordination/cron/options.ts';
+import { invalidArgument } from '../../coordination/error-messages.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate, type Quorate } from '../../node/quorate.ts';
 import { presentScheduler } from '../../common/scheduler.ts';
@@ -62,7 +62,7 @@ export function OncePerTick(): MethodDecorator {
       // `@Cron` may be applied after this decorator, so its options are read from the finished method.
       const cron = metadata.getMetadata('SCHEDULE_CRON_OPTIONS', Reflect.get(prototype, key) as Method);
       const methodName = `${instance.constructor.name}.${String(key)}`;
-      if (cron === undefined) throw invalidArgument(methodName, 'a method with @Cron', 'OncePerTick');
+      if (cron === undefined) throw invalidArgument('OncePerTick', methodName, 'a method with @Cron');
       const { name = methodName } = cron as CronMetadata;
       const tickMs = latestTick(cron as CronMetadata, presentScheduler().env.systemTime());
       return (await claimTick(name, tickMs, CLAIM_TIMEOUT_MS)) ? method.apply(instance, args) : undefined;

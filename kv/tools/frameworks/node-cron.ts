@@ -1,5 +1,5 @@
 /** `quorate/node-cron`: a run coordinator that makes node-cron's distributed tasks run on one instance per tick. */
-import { invalidArgument } from '../../coordination/cron/options.ts';
+import { invalidArgument } from '../../coordination/error-messages.ts';
 import { claimTick } from './claim-tick.ts';
 
 /** The part of node-cron's `RunCoordinator` that quorate implements. */
@@ -18,7 +18,7 @@ export const runCoordinator: RunCoordinator = {
   async shouldRun(key, ttlMs) {
     const [, name, tick] = KEY.exec(key) ?? [];
     if (name === undefined || tick === undefined)
-      throw invalidArgument('key', 'a task name and an ISO time, separated by a colon', 'shouldRun');
+      throw invalidArgument('shouldRun', 'key', 'a task name and an ISO time, separated by a colon');
     return claimTick(name, Date.parse(tick), ttlMs);
   },
 };
