@@ -4,11 +4,12 @@
  * runs. Answers are taken to be about as large as the last ones. What a read or a promise brings a member sees in its
  * own table; a node without one begins a burst of reads with a few.
  */
+import { Fifo, Line } from '../../runtime/internal.ts';
+import { KeyMap } from '../key-map.ts';
 import { valueBytes } from '../key.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
-import { Backlog } from './backlog.ts';
 
 /** So many operations at a time. Whoever has masses of them leaves room for others. */
 export const AT_ONCE = 256;
@@ -141,5 +142,81 @@ export class Admission {
     if (operation.kind === 'read') this.#reads += 1;
     sized(operation, valueBytes(this.#own()?.keys.get(operation.key)?.cell));
     this.#bytes += weightOf(operation);
+  }
+}
+
+const NEWEST_FOR_EACH = 7;
+/** So that the order is soon back when the overload is over. */
+const IN_VAIN_MAX = 64;
+
+type Item = Pick<Operation, 'kind' | 'key'>;
+
+/** The way to the newest. It may have some that have left. */
+class Stack<T extends Item> {
+  readonly #items: T[] = [];
+  readonly #writes: Map<string, Fifo<T>> = new KeyMap();
+  /** Of all that it ever had. */
+  count = 0;
+
+  constructor(items: Iterable<T>) {
+    for (const item of items) this.push(item);
+  }
+
+  push(item: T): void {
+    this.count += 1;
+    this.#items.push(item);
+    if (item.kind === 'read') return;
+    const writes = this.#writes.get(item.key) ?? new Fifo();
+    writes.push(item);
+    this.#writes.set(item.key, writes);
+  }
+
+  /** The newest of those, or the first write of its key. */
+  next(waiting: ReadonlySet<T>): T | undefined {
+    const items = this.#items;
+    while (items.length > 0 && !waiting.has(items.at(-1) as T)) items.pop();
+    const newest = items.at(-1);
+    const writes = newest && this.#writes.get(newest.key);
+    while (writes?.first !== undefined && !waiting.has(writes.first)) writes.shift();
+    return writes?.first ?? newest;
+  }
+}
+
+export class Backlog<T extends Item> extends Line<T> {
+  /** Null until the newest is asked for. */
+  #stack: Stack<T> | null = null;
+  #inVain = 0;
+  #turnsOfNewest = 0;
+
+  override add(item: T): this {
+    this.#stack?.push(item);
+    return super.add(item);
+  }
+
+  override delete(item: T): boolean {
+    const wasThere = super.delete(item);
+    if (this.#stack !== null && this.#stack.count > 2 * this.size) this.#stack = null;
+    if (this.size === 0) this.#inVain = this.#turnsOfNewest = 0;
+    return wasThere;
+  }
+
+  /** One that had begun was given up. */
+  onInVain(): void {
+    if (this.size > 0 && this.#inVain < IN_VAIN_MAX) this.#inVain += 1;
+  }
+
+  /** Whose turn it is. */
+  get next(): T | undefined {
+    return this.#turnsOfNewest === 0 ? this.first : (this.#stack ??= new Stack(this)).next(this);
+  }
+
+  /** `next` has its turn. */
+  serve(item: T): void {
+    if (this.#turnsOfNewest > 0) this.#turnsOfNewest -= 1;
+    else if (this.#inVain > 0) {
+      this.#inVain -= 1;
+      this.#turnsOfNewest = NEWEST_FOR_EACH;
+    }
+    this.delete(item);
   }
 }

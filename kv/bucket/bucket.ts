@@ -6,12 +6,14 @@
 import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, presentEnv } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
+import { acceptorName, learnerName, proposerName } from '../common/bucket-names.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
-import { acceptorName } from '../common/bucket-names.ts';
 import { markInternal } from '../common/processes.ts';
-import { createBucketContext, type SweepTimes } from './context.ts';
-import { isExternal } from './external.ts';
-import { bucketTree } from './tree.ts';
+import { AcceptorServer } from './acceptor/acceptor-server.ts';
+import { createBucketContext, type BucketContext, type SweepTimes } from './context.ts';
+import { isExternal, startExternalProposer } from './external.ts';
+import { LearnerServer } from './learner/learner-server.ts';
+import { ProposerServer } from './proposer/proposer-server.ts';
 
 export interface BucketOptions {
   /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
@@ -50,6 +52,30 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
 }
 
 export { BucketSupervisor };
+
+const RESTARTS = { strategy: 'oneForOne', intensity: 5, periodMs: 5000 } as const;
+
+/** In Postgres and Redis mode the backend keeps the keys, so the tree has no acceptor. */
+function bucketTree(shared: BucketContext, isExternal: boolean): SupervisorInit {
+  const { bucket } = shared;
+  const learner: ChildSpec = {
+    id: 'learner',
+    start: (self) => LearnerServer.startLink(shared, { self, name: learnerName(bucket) }),
+  };
+  const acceptor: ChildSpec = {
+    id: 'acceptor',
+    start: (self) => AcceptorServer.startLink(shared, { self, name: acceptorName(bucket) }),
+  };
+  const proposer: ChildSpec = {
+    id: 'proposer',
+    start: (self) =>
+      isExternal
+        ? startExternalProposer(shared, self)
+        : ProposerServer.startLink(shared, { self, name: proposerName(bucket) }),
+  };
+  const children = isExternal ? [learner, proposer] : [learner, acceptor, proposer];
+  return { ...RESTARTS, children };
+}
 
 /** @throws `badarg` */
 export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions {

@@ -1,6 +1,7 @@
 /** The live keys of a bucket, merged from what its connected members hold. */
 import type { TimerHandle } from '../../runtime/index.ts';
-import { messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { Fifo, messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { tryCall } from '../common/processes.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { decodeKey } from '../key.ts';
@@ -16,9 +17,7 @@ import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
 import { isExternal, streamPages } from './external.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
-import { lookInTurn } from './looks.ts';
-import { ProposerServer } from './proposer/proposer-server.ts';
-import { readiness, tryCall } from './readiness.ts';
+import { ProposerServer, readiness } from './proposer/proposer-server.ts';
 import type { Selector } from '../common/selector.ts';
 
 const VOTES_MS = 10_000;
@@ -248,4 +247,45 @@ function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough
       .finally(() => timer?.cancel())
       .then(resolve, reject);
   });
+}
+
+/** No fewer: members go through their table once for all who ask together. */
+export const LOOKS_AT_ONCE = 256;
+
+interface Line {
+  count: number;
+  /** How many have had their answer. */
+  served: number;
+  readonly waiting: Fifo<() => void>;
+}
+
+const linesOf: WeakMap<Scheduler, Map<string, Line>> = new WeakMap();
+
+/** There is a line for each name. Who gets no answer while others do was crowded out, and looks again. */
+export async function lookInTurn<T>(
+  at: Scheduler,
+  name: string,
+  look: () => Promise<T>,
+  onWait?: () => void,
+  isAnswer: (seen: T) => boolean = (seen) => seen !== null,
+): Promise<T> {
+  const lines = linesOf.get(at) ?? new Map<string, Line>();
+  const line = lines.get(name) ?? { count: 0, served: 0, waiting: new Fifo() };
+  linesOf.set(at, lines.set(name, line));
+  if (++line.count > LOOKS_AT_ONCE) {
+    onWait?.();
+    await new Promise<void>((resolve) => line.waiting.push(resolve));
+  }
+  try {
+    for (;;) {
+      const { served } = line;
+      const seen = await look();
+      if (isAnswer(seen)) line.served += 1;
+      if (isAnswer(seen) || line.served === served) return seen;
+      onWait?.();
+    }
+  } finally {
+    if (--line.count >= LOOKS_AT_ONCE) line.waiting.shift()?.();
+    else if (line.count === 0) lines.delete(name);
+  }
 }

@@ -3,6 +3,7 @@
  * registers its part when it starts, and the part is null again after the process has exited.
  */
 import type { Env, Pid } from '../../runtime/index.ts';
+import type { Scheduler } from '../../runtime/internal.ts';
 import type { Cell, Key, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import type { Operation } from '../paxos/operation.ts';
 import type { Proposer } from '../paxos/proposer-state.ts';
@@ -96,4 +97,20 @@ export function takePart<K extends keyof Parts>(
   signal.addEventListener('abort', () => {
     if (parts[name] === part) parts[name] = null;
   });
+}
+
+const here: WeakMap<Scheduler, Map<string, BucketContext>> = new WeakMap();
+
+export function keepLocal(at: Scheduler, shared: BucketContext): void {
+  let buckets = here.get(at);
+  if (buckets === undefined) here.set(at, (buckets = new Map()));
+  buckets.set(shared.bucket, shared);
+}
+
+export function dropLocal(at: Scheduler, shared: BucketContext): void {
+  if (localBucket(at, shared.bucket) === shared) here.get(at)?.delete(shared.bucket);
+}
+
+export function localBucket(at: Scheduler, bucket: string): BucketContext | undefined {
+  return here.get(at)?.get(bucket);
 }

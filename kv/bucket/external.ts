@@ -2,12 +2,12 @@
 import { isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
+import { tryCall } from '../common/processes.ts';
 import { KeyMap } from '../key-map.ts';
 import { proposerName } from '../common/bucket-names.ts';
 import type { Selector } from '../common/selector.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
-import { tryCall } from './readiness.ts';
 
 /** This name is registered for as long as such a node runs, also while its system thread restarts. */
 export const EXTERNAL_MODE = 'Quorate.External';

@@ -44,3 +44,11 @@ export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): vo
   const to = at.whereis(CLUSTER);
   if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', code, text }));
 }
+
+export const START_WATCH: Atom = nameAtom('$start');
+
+/** Another step begins, which waits for `what`. Outside of a start nobody hears it. */
+export function tellStep(at: Scheduler, what: string): void {
+  const watch = at.whereis(START_WATCH);
+  if (watch !== undefined) at.send(nobodyOf(at), watch, what);
+}

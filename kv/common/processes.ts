@@ -1,6 +1,16 @@
 /** Helpers for the processes that the store runs for itself. */
 import { Exit, hasCode, type Self } from '../../runtime/index.ts';
-import { currentSelf, innerOf, onAbort, reserveNames, runProcess, withScheduler } from '../../runtime/internal.ts';
+import {
+  currentSelf,
+  innerOf,
+  onAbort,
+  reserveNames,
+  runAs,
+  runProcess,
+  withScheduler,
+  type Scheduler,
+} from '../../runtime/internal.ts';
+import { CallError } from '../../supervisors/index.ts';
 import { stopped } from '../errors.ts';
 
 // The store must be able to register its names even when the application has filled the name table.
@@ -39,4 +49,39 @@ export async function inCallerOrHelper<T>(
 /** Waits without taking a message. It never resolves if the process exits meanwhile. */
 export async function sleepInProcess(self: Self, ms: number): Promise<void> {
   await self.receive(() => false, { timeoutMs: ms, otherwise: null });
+}
+
+/**
+ * Makes a call from a helper process, because the calling process may already be waiting for another reply. Resolves to
+ * null if the server is not running, the call times out or this node stops.
+ */
+export async function tryCall<T>(at: Scheduler, call: (self: Self) => Promise<T>): Promise<T | null> {
+  try {
+    return await runProcess(at, call);
+  } catch (error) {
+    if (error instanceof CallError || hasCode(error, 'exited')) return null;
+    throw error;
+  }
+}
+
+const listeners: WeakMap<Scheduler, Self> = new WeakMap();
+
+/** Calls `tell` at once, as a process that this thread keeps for that: a new one when the last has ended. */
+export function asListener(tell: () => void): void {
+  const self = currentSelf();
+  if (self === undefined || !innerOf(self).alive) return tell();
+  const { scheduler } = innerOf(self);
+  const kept = listeners.get(scheduler);
+  runAs(kept !== undefined && innerOf(kept).alive ? kept : startListener(scheduler), tell);
+}
+
+function startListener(scheduler: Scheduler): Self {
+  const made = scheduler.create(async (self) => {
+    markInternal(self);
+    for (;;) await self.receive();
+  });
+  made.duty = 'servant';
+  scheduler.begin(made);
+  listeners.set(scheduler, made);
+  return made;
 }

@@ -1,6 +1,6 @@
 /** Waits that end at a timeout or when a signal aborts. */
 import type { Env } from '../../runtime/index.ts';
-import { onAbort } from '../../runtime/internal.ts';
+import { afterTurn, onAbort } from '../../runtime/internal.ts';
 import { aborted } from '../errors.ts';
 
 /** Null when it takes longer than that. @throws `aborted` */
@@ -40,5 +40,20 @@ export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void>
     };
     const timer = env.setTimer(signal?.aborted === true ? 0 : ms, end);
     const unlisten = onAbort(signal, end);
+  });
+}
+
+/**
+ * Resolves when the thread has had a turn, and the connection has room. With false after `restMs`: others may keep it
+ * full for good.
+ */
+export async function awaitRoom(env: Env, restMs: number, drained: () => Promise<void>): Promise<boolean> {
+  await afterTurn(env);
+  return new Promise((resolve) => {
+    const timer = env.setTimer(restMs, () => resolve(false), true);
+    void drained().then(() => {
+      timer.cancel();
+      resolve(true);
+    });
   });
 }

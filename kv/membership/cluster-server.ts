@@ -26,10 +26,9 @@ import {
 } from '../../supervisors/index.ts';
 import type { StateError } from '../errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
-import { CLUSTER, tellTrouble } from '../common/cast.ts';
+import { CLUSTER, tellStep, tellTrouble } from '../common/cast.ts';
 import { randomId } from '../common/random-id.ts';
 import type { Shape } from '../common/shape.ts';
-import { tellStep } from '../common/start-steps.ts';
 import { StoreServer } from '../common/store-server.ts';
 import { defaultDataDir } from '../storage/default-directory.ts';
 import type { StorageKind } from '../storage/hard-state.ts';

@@ -21,9 +21,8 @@ import { checkClusterOptions, type ClusterOptions } from '../membership/options.
 import { isDialable } from '../membership/peer-names.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
-import { asListener } from '../common/as-listener.ts';
+import { asListener, markInternal } from '../common/processes.ts';
 import { CLUSTER } from '../common/cast.ts';
-import { markInternal } from '../common/processes.ts';
 import { readLeaseMs, startNames } from './coordination.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { nodeError } from './error-messages.ts';

@@ -5,7 +5,7 @@ import { Supervisor, type ChildSpec } from '../../supervisors/index.ts';
 import { PaxosRegisters } from '../backends/paxos.ts';
 import { hostDefinedActors } from '../coordination/actors/actors.ts';
 import { installGlobalNames } from '../coordination/global-names.ts';
-import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/lease.ts';
 import { callService } from '../coordination/service/client.ts';
 import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/service/messages.ts';
 import { LockServer } from '../coordination/service/server.ts';

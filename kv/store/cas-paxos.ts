@@ -21,7 +21,7 @@ import {
   type ChangeFunction,
 } from '../bucket/operations/apply-change.ts';
 import { isBucketHere } from '../bucket/client.ts';
-import { localBucket } from '../bucket/local.ts';
+import { localBucket } from '../bucket/context.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
 import { accepted, decodeValue, encodeKey } from '../key.ts';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
-import { localBucket } from '../../kv/bucket/local.ts';
+import { localBucket } from '../../kv/bucket/context.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, once, Paxtor, StoreError } from '../../kv/index.ts';
-import { untilKnown } from '../../kv/common/until-known.ts';
+import { untilKnown } from '../../kv/tools/backup/restore.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/tools/testing/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';

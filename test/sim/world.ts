@@ -7,7 +7,7 @@ import { sameBallot } from '../../kv/paxos/ballot.ts';
 import { NOTHING_HELD } from '../../kv/paxos/change.ts';
 import { choice } from '../../kv/paxos/quorum.ts';
 import { describeCell } from './describe.ts';
-import { Digest } from '../../kv/tools/testing/digest.ts';
+import { Digest } from '../../kv/tools/testing/journal.ts';
 import { Faults } from './faults.ts';
 import { Histories } from './histories.ts';
 import { Invariants, Violation } from './invariants.ts';
@@ -16,7 +16,7 @@ import { Membership } from './membership.ts';
 import { Network } from './network.ts';
 import { SimulatedNode } from './node.ts';
 import { Owners } from './owners.ts';
-import { describeParameters } from './parameters.ts';
+import { describeParameters, type Parameters } from './parameters.ts';
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import { Agenda } from '../../kv/tools/testing/agenda.ts';
 import { Workload } from './workload.ts';
@@ -26,7 +26,6 @@ import type { Operation } from '../../kv/paxos/operation.ts';
 import type { Cell, Key, RegisterRequest } from '../../kv/paxos/messages.ts';
 import type { ShellRule } from './controls/control.ts';
 import type { Cores } from './cores.ts';
-import type { Parameters } from './parameters.ts';
 import type { Knobs, ScenarioReport } from './scenario.ts';
 
 /** After healing everything must be settled by then; a run of which progress is not asked ends after a while. */

@@ -22,12 +22,11 @@ import type {
   RegisterKey,
   Versioned,
 } from '../registers.ts';
-import type { RedisAcceptor } from './acceptor.ts';
+import { scanQuorum, type RedisAcceptor } from './acceptor.ts';
 import { loadClient, type CreateClient } from './clients.ts';
 import { REDIS_ERRORS, redisError } from './error-messages.ts';
 import { GarbageCollector } from './garbage.ts';
 import { Hints } from './hints.ts';
-import { scanQuorum } from './listing.ts';
 import { Membership } from './membership.ts';
 import { RedisProposer } from './proposer.ts';
 import { ServerPool } from './server-pool.ts';

@@ -1,4 +1,4 @@
-/** Polls the servers, follows their configuration, and takes the steps that plan.ts and resize.ts ask for. */
+/** Polls the servers, follows their configuration, and takes the steps that plan.ts asks for. */
 import { hasCode, type TimerHandle } from '../../../runtime/index.ts';
 import { sleep } from '../../../runtime/internal.ts';
 import type { Config, Member } from '../../paxos/messages.ts';
@@ -8,8 +8,7 @@ import { RedisAcceptor } from './acceptor.ts';
 import { nextConfig } from './config.ts';
 import { encodeEpoch } from './encoding.ts';
 import { redisError } from './error-messages.ts';
-import { newestConfig, planStep, votersOf, type Outage, type Step } from './plan.ts';
-import { planResize, type Resize } from './resize.ts';
+import { newestConfig, planResize, planStep, votersOf, type Outage, type Resize, type Step } from './plan.ts';
 import { SILENCE_MS } from './server.ts';
 import type { ServerPool } from './server-pool.ts';
 import { transferState } from './transfer.ts';

@@ -8,7 +8,8 @@
 import type { Config, Member } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { isComplete, mayVote, selectSources } from '../../paxos/transfer.ts';
-import { firstConfig, isClaimedBy, newMember } from './config.ts';
+import { firstConfig, isClaimedBy, newMember, SERVERS_MAX } from './config.ts';
+import { redisError } from './error-messages.ts';
 import type { Status } from './server.ts';
 
 /** By address. Servers that are unavailable are missing. */
@@ -188,4 +189,38 @@ function planRecovery(survey: Survey): Step {
   const restarted = survey.withRole('restarted');
   if (!survey.isEveryServerPresent) return blocked(restarted.length > 0 ? 'redis_recovering' : 'redis_no_quorum');
   return restarted.length > 0 ? { kind: 'trust', members: restarted } : blocked('redis_majority_lost');
+}
+
+export interface Resize {
+  readonly kind: 'add' | 'remove';
+  readonly address: string;
+}
+
+/**
+ * For a configuration in which no other step is due. Returns the next members, `done`, or `wait` while too few servers
+ * are available. Throws if the request cannot be granted.
+ */
+export function planResize(resize: Resize, statuses: Statuses, config: Config): readonly Member[] | 'done' | 'wait' {
+  const listed = config.members.find(({ name }) => name === resize.address);
+  const voters = votersOf(statuses, config);
+  if (resize.kind === 'remove') return listed === undefined ? 'done' : planRemoval(listed, voters, config);
+  if (listed === undefined) return planAddition(resize.address, statuses, config);
+  return voters.includes(listed) ? 'done' : 'wait';
+}
+
+function planAddition(address: string, statuses: Statuses, config: Config): readonly Member[] | 'wait' {
+  if (config.size >= SERVERS_MAX) throw redisError('redis_too_many_servers', { address, limit: SERVERS_MAX });
+  const status = statuses.get(address);
+  if (status === undefined) return 'wait';
+  const role = roleOf({ name: address, id: 'none' }, statuses, config);
+  if (role !== 'stranger') throw redisError(role === 'foreign' ? 'redis_foreign_data' : 'redis_duplicate', { address });
+  return [...config.members, newMember(address, status.claim, config.epoch + 1)];
+}
+
+function planRemoval(leaving: Member, voters: readonly Member[], config: Config): readonly Member[] | 'wait' {
+  const members = config.members.filter((member) => member !== leaving);
+  // Two servers tolerate no failure, but neither do three of which one is dead.
+  if (members.length < (voters.includes(leaving) ? 3 : 2))
+    throw redisError('redis_too_few_servers', { address: leaving.name });
+  return voters.filter((voter) => voter !== leaving).length >= quorumSize(members.length) ? members : 'wait';
 }

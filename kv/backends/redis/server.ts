@@ -5,7 +5,6 @@ import type { Config } from '../../paxos/messages.ts';
 import type { Client } from './clients.ts';
 import { redisError } from './error-messages.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
-import { checkSettings } from './settings.ts';
 
 /** A connection with commands in flight is closed after this time without any reply. */
 export const SILENCE_MS = 3000;
@@ -168,4 +167,24 @@ function decodeStatus([run = '', claim = '', id = '', synced, config, trusted, p
     isTrusted: trusted === '1',
     hasProposal: proposal === '1',
   };
+}
+
+const CONFIG = {
+  appendonly: 'yes',
+  appendfsync: 'always',
+  'no-appendfsync-on-rewrite': 'no',
+  'maxmemory-policy': 'noeviction',
+};
+const INFO = { cluster_enabled: '0', role: 'master' };
+
+/** Rejects with `redis_settings`. */
+async function checkSettings(address: string, send: (command: string[]) => Promise<unknown>): Promise<void> {
+  const check = (option: string, expected: string, received = 'unknown'): void => {
+    if (received !== expected) throw redisError('redis_unsafe_setting', { address, option, received, expected });
+  };
+  const info = String(await send(['INFO']));
+  for (const [option, expected] of Object.entries(INFO))
+    check(option, expected, new RegExp(`^${option}:(\\S*)`, 'm').exec(info)?.[1]);
+  for (const [option, expected] of Object.entries(CONFIG))
+    check(option, expected, ((await send(['CONFIG', 'GET', option])) as string[])[1]);
 }

@@ -14,8 +14,10 @@ import {
   type TimerHandle,
 } from '../../../runtime/index.ts';
 import { nameAtom, SteadyMap } from '../../../runtime/internal.ts';
+import type { Turns } from '../../common/turns.ts';
 import { KeyMap } from '../../key-map.ts';
 import { isName } from '../../key.ts';
+import type { Acceptor, AcceptorEffect } from '../../paxos/acceptor.ts';
 import { describeBallot, sameBallot } from '../../paxos/ballot.ts';
 import { hasLife } from '../../paxos/change.ts';
 import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
@@ -23,8 +25,15 @@ import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
 import type { KeyTable } from '../../storage/keys/key-table.ts';
 import { BoundKeys } from './bound-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
-import { Overdue } from './overdue.ts';
-import type { Witness } from './witness.ts';
+
+export interface Witness {
+  readonly core: Acceptor;
+  /** What is put here is carried out when the acceptor's call returns, or one of the turns ends. */
+  readonly effects: AcceptorEffect[];
+  readonly turns: Turns;
+  /** For what follows from a timer. */
+  carryOut(): void;
+}
 
 const isAnyNodeDown = isNodeDown();
 const isAnyDown = isDown();
@@ -257,5 +266,44 @@ export class LifetimeWatch {
     if (other === null) return;
     this.#others.get(other.key)?.drop(describeBallot(other.created), key);
     this.#forgetIfFree(other.key);
+  }
+}
+
+/** Sweeps between two attempts, at most. */
+const APART_MAX = 1024;
+
+interface Ended {
+  readonly life: Ballot;
+  /** The sweep before it was observed. */
+  readonly since: number;
+}
+
+class Overdue {
+  readonly #keys: Map<Key, Ended> = new KeyMap();
+  #sweeps = 0;
+  #members = '';
+  #changedAt = 0;
+
+  add(key: Key, life: Ballot): void {
+    this.#keys.set(key, { life, since: this.#sweeps });
+  }
+
+  delete(key: Key): void {
+    this.#keys.delete(key);
+  }
+
+  clear(): void {
+    this.#keys.clear();
+  }
+
+  /** Each key, with its lifetime if it is due in this sweep. With other `members` in reach all begin anew. */
+  *sweep(members: string): Generator<readonly [Key, Ballot | null]> {
+    if (members !== this.#members) [this.#members, this.#changedAt] = [members, this.#sweeps];
+    const sweep = (this.#sweeps += 1);
+    for (const [key, { life, since }] of this.#keys) {
+      const age = sweep - Math.max(since, this.#changedAt);
+      const isDue = age > 0 && ((age & (age - 1)) === 0 || age % APART_MAX === 0);
+      yield [key, isDue ? life : null];
+    }
   }
 }

@@ -4,7 +4,7 @@
  */
 import { innerOf, Line, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import type { Atom, Self } from '../../../runtime/index.ts';
-import { awaitRoom } from '../room.ts';
+import { awaitRoom } from '../../common/waiting.ts';
 import type { RequestBatch } from '../wire.ts';
 
 /** With the node whose requests may go on: the process tells itself. */

@@ -4,7 +4,7 @@
  */
 import type { Atom, Env } from '../../../runtime/index.ts';
 import { Line } from '../../../runtime/internal.ts';
-import { awaitRoom } from '../room.ts';
+import { awaitRoom } from '../../common/waiting.ts';
 
 /** Between two rests: to this node, to another, and into a connection that stays full. */
 const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 15 };

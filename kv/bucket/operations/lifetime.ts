@@ -1,7 +1,9 @@
 /** The lifetimes that a caller gave, as a cell has them. */
-import { findScheduler, presentEnv, type Scheduler } from '../../../runtime/internal.ts';
-import type { Pid } from '../../../runtime/index.ts';
-import { ANCHOR, askAnchor } from './anchor.ts';
+import { isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
+import { findScheduler, GEN_CALL, nameAtom, presentEnv, tuple2, type Scheduler } from '../../../runtime/internal.ts';
+import { GenServer } from '../../../supervisors/index.ts';
+import { isRequest, replyTo } from '../../../supervisors/server/call.ts';
+import { markInternal, tryCall } from '../../common/processes.ts';
 import type { ReadLifetimes, CommonOptions } from './kv-options.ts';
 import type { Cell, Lifetime } from '../../paxos/messages.ts';
 import { plain, type Style } from './results.ts';
@@ -62,3 +64,22 @@ function anchored(lifetime: Lifetime, anchor: Pid | undefined): Lifetime {
 export const liveCell: Style<Cell | null> = plain((outcome) =>
   outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null,
 );
+
+export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
+const WHO: Atom = nameAtom('who');
+const ANSWER_MS = 500;
+
+export async function runAnchor(self: Self): Promise<never> {
+  markInternal(self);
+  for (;;) {
+    const message = await self.receive();
+    if (isRequest(message, GEN_CALL) && message[2] === WHO) replyTo(self, message[1], self.pid);
+  }
+}
+
+/** Each time, as one that was remembered may be of a former run. Undefined: it has none, or does not say so in time. */
+async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
+  const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
+  const answer: unknown = await tryCall(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
+  return isPid(answer) && answer.node === node ? answer : undefined;
+}

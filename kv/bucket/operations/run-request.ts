@@ -14,15 +14,13 @@ import {
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { isBucketHere, runElsewhere, type Cancel } from '../client.ts';
-import type { LocalProposer } from '../context.ts';
-import { localBucket } from '../local.ts';
-import { createOperationOf, type LocalRequest, type OperationRequest, type Settled } from '../requests.ts';
+import { localBucket, type LocalProposer } from '../context.ts';
+import { createOperationOf, type LocalRequest, type OperationRequest, type Settle, type Settled } from '../requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../../errors.ts';
 import { decodeKey } from '../../key.ts';
 import { refuseNoNode } from '../../common/scheduler.ts';
 import { pause } from '../../common/waiting.ts';
 import { isInChange } from './apply-change.ts';
-import { inTurn } from './in-turn.ts';
 import type { CommonOptions } from './kv-options.ts';
 import { failureOf, isDone, type Style } from './results.ts';
 
@@ -257,4 +255,20 @@ function restarting(bucket: string): StoreError {
 
 function noQuorumInTime(bucket: string): StoreError {
   return new StoreError('timeout', 'not-applied', `bucket ${bucket}: no quorum in time; nothing was done`);
+}
+
+/** Answers that wait for the next turn; none overtakes them. */
+const waiting: WeakMap<Scheduler, (readonly [Settle, Settled])[]> = new WeakMap();
+
+/** An answer counts as a hand-over of the scheduler. `no_quorum` always waits a turn: only I/O brings one back. */
+function inTurn(at: Scheduler, settled: Settled, settle: Settle): void {
+  const before = waiting.get(at);
+  if (before !== undefined) return void before.push([settle, settled]);
+  if (settled.kind !== 'no_quorum' && at.spendTurn()) return settle(settled);
+  const all = [[settle, settled] as const];
+  waiting.set(at, all);
+  at.env.yieldTurn(() => {
+    for (const [give, answer] of all) give(answer);
+    waiting.delete(at);
+  });
 }

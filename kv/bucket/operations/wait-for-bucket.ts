@@ -2,7 +2,7 @@
 import type { Atom } from '../../../runtime/index.ts';
 import { hasStopped, runningScheduler } from '../../../runtime/internal.ts';
 import { isBucketHere } from '../client.ts';
-import { readiness } from '../readiness.ts';
+import { readiness } from '../proposer/proposer-server.ts';
 import type { OperationRequest } from '../requests.ts';
 import { aborted, stopped, StoreError } from '../../errors.ts';
 import { CLUSTER } from '../../common/cast.ts';

@@ -1,7 +1,7 @@
 /** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
-import type { Self } from '../../../runtime/index.ts';
+import type { Env, Self, TimerHandle } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
-import type { Config, RegisterRequest } from '../../paxos/messages.ts';
+import type { Config, Forget, RegisterRequest } from '../../paxos/messages.ts';
 import { acceptorName } from '../../common/bucket-names.ts';
 import type { Needs } from '../context.ts';
 import {
@@ -76,4 +76,41 @@ export class Batches {
     const asked = this.#members.find((member) => member.ticket === ticket);
     return asked !== undefined && (place === asked.place || place < 0 || epoch !== this.#epoch);
   }
+}
+
+const HOLD_MS = 100;
+
+export class Forgetting {
+  readonly #env: Env;
+  readonly #send: (messages: readonly Forget[]) => void;
+  #fresh: Forget[] = [];
+  #held: Forget[] = [];
+  #timer: TimerHandle | null = null;
+
+  constructor(env: Env, send: (messages: readonly Forget[]) => void) {
+    this.#env = env;
+    this.#send = send;
+  }
+
+  add(message: Forget): void {
+    this.#fresh.push(message);
+    this.#arm();
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  #arm(): void {
+    this.#timer ??= this.#env.setTimer(HOLD_MS, this.#onTime, true);
+  }
+
+  readonly #onTime = (): void => {
+    this.#timer = null;
+    const due = this.#held;
+    this.#held = this.#fresh;
+    this.#fresh = [];
+    if (this.#held.length > 0) this.#arm();
+    if (due.length > 0) this.#send(due);
+  };
 }

@@ -11,6 +11,59 @@ import { isLower, maxBallot } from '../../paxos/ballot.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { renewOperation, type Operation } from '../../paxos/operation.ts';
 import type { Proposer, ProposerEffects } from '../../paxos/proposer-state.ts';
+import { quorumSize } from '../../paxos/quorum.ts';
+import type { Needs } from '../context.ts';
+
+/** At most so much of its time is given up. */
+const SPARE_SHARE = 0.1;
+
+export class ChangeQueue {
+  /** Of every key that is being changed: those that wait. */
+  readonly #lines: Map<Key, Line<Operation> | null> = new KeyMap();
+  readonly waiting: Set<Operation> = new Set();
+
+  has(key: Key): boolean {
+    return this.#lines.has(key);
+  }
+
+  /** True: it may begin. False: it waits for its turn. */
+  enter(operation: Operation): boolean {
+    const { key } = operation;
+    let line = this.#lines.get(key);
+    if (line === undefined) {
+      this.#lines.set(key, null);
+      return true;
+    }
+    if (line === null) this.#lines.set(key, (line = new Line()));
+    line.add(operation);
+    this.waiting.add(operation);
+    return false;
+  }
+
+  /**
+   * A change has its answer: which may begin now? Not those with too little time left, if another one waits behind
+   * them: under overload each would begin just before its end, and none be done. They wait until their time is up.
+   */
+  next({ key, attempts, sentAtMs }: Operation, nowMs: number): Operation | null {
+    const line = this.#lines.get(key);
+    const neededMs = attempts === 0 ? 0 : 3 * (nowMs - sentAtMs);
+    for (let next = line?.first; line != null && next !== undefined; next = line.first) {
+      line.delete(next);
+      const { deadlineMs, sinceMs } = next;
+      if (line.size > 0 && deadlineMs - nowMs < Math.min(neededMs, SPARE_SHARE * (deadlineMs - sinceMs))) continue;
+      this.waiting.delete(next);
+      return next;
+    }
+    this.#lines.delete(key);
+    return null;
+  }
+
+  /** Takes out one that waits; false when it does not. */
+  remove(operation: Operation): boolean {
+    this.#lines.get(operation.key)?.delete(operation);
+    return this.waiting.delete(operation);
+  }
+}
 
 const LOST_MS_MAX = 2000;
 
@@ -119,5 +172,45 @@ export class Contenders {
       this.waiting.delete(operation);
     }
     return operations;
+  }
+}
+
+export class Overtaken {
+  readonly #shared: Needs<'acceptor'>;
+  readonly #core: Proposer;
+  readonly #operations: Map<Key, Operation> = new KeyMap();
+  /** Each only once: the core may put it off again without an attempt, and the two would go round in one turn. */
+  readonly #woken: WeakSet<Operation> = new WeakSet();
+
+  constructor(shared: Needs<'acceptor'>, core: Proposer) {
+    this.#shared = shared;
+    this.#core = core;
+  }
+
+  add(operation: Operation): void {
+    if (operation.fastCell !== null && !this.#woken.has(operation)) this.#operations.set(operation.key, operation);
+  }
+
+  delete(key: Key): void {
+    this.#operations.delete(key);
+  }
+
+  /** The one that can ask again now; it is no longer here then. */
+  take(key: Key): Operation | null {
+    const operation = this.#operations.get(key);
+    if (operation === undefined || !hasQuorum(this.#core) || !this.#isDecided(operation)) return null;
+    this.#operations.delete(key);
+    this.#woken.add(operation);
+    return operation.phase === 'waiting' ? operation : null;
+  }
+
+  /**
+   * With three votes another one's value is chosen when it is here, since who sent it has it too; with more a Prepare
+   * might overtake it on its way to the others.
+   */
+  #isDecided({ key, ballot }: Operation): boolean {
+    const own = this.#shared.acceptor?.core.keys.get(key);
+    if (own === undefined || own.fast || !isLower(ballot, own.acceptedAt)) return false;
+    return own.chosen || quorumSize(this.#core.config?.size ?? 0) <= 2;
   }
 }

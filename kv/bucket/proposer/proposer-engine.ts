@@ -29,12 +29,9 @@ import { Admission, AT_ONCE } from '../admission.ts';
 import type { LocalProposer, Needs } from '../context.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import { readReplies, type ReplyBatch } from '../wire.ts';
-import { Batches } from './batches.ts';
-import { ChangeQueue } from './change-queue.ts';
-import { Contenders, isContending, isOutdated, resume } from './contenders.ts';
-import { Forgetting } from './forgetting.ts';
+import { Batches, Forgetting } from './batches.ts';
+import { ChangeQueue, Contenders, isContending, isOutdated, Overtaken, resume } from './contenders.ts';
 import { OperationCounts } from './operation-counts.ts';
-import { Overtaken } from './overtaken.ts';
 import { hurryRefused, Patience, quietMs } from './patience.ts';
 
 const TICK_MS = 2;

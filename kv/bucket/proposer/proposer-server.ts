@@ -2,7 +2,7 @@
  * The process `<bucket>.Proposer`: runs operations for callers on this node. A proposer that restarts has a new number,
  * so none of its ballots repeats; what it had running rejects.
  */
-import { innerOf } from '../../../runtime/internal.ts';
+import { innerOf, nameAtom, type Scheduler } from '../../../runtime/internal.ts';
 import {
   Next,
   type Call,
@@ -11,13 +11,14 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
+import { proposerName } from '../../common/bucket-names.ts';
+import { tryCall } from '../../common/processes.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
 import { takeOrDrop } from '../../common/cast.ts';
 import { union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { Attachment } from '../attach.ts';
-import { takePart, type BucketContext } from '../context.ts';
-import { dropLocal, keepLocal } from '../local.ts';
+import { dropLocal, keepLocal, takePart, type BucketContext } from '../context.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { readReplyTerm } from '../wire.ts';
 import { ClientService } from './client-service.ts';
@@ -121,4 +122,10 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
       tombstones: keys?.tombstones ?? 0,
     };
   }
+}
+
+/** Resolves to null if the proposer does not answer. */
+export function readiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
+  const proposer = nameAtom(proposerName(bucket));
+  return tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));
 }

@@ -4,9 +4,8 @@
  */
 import { Exit, hasCode, isDown, type Ref, type Self } from '../../../runtime/index.ts';
 import { equalTerms, innerOf, onAbort, samePid, type Scheduler } from '../../../runtime/internal.ts';
-import { asListener } from '../../common/as-listener.ts';
+import { asListener, markInternal } from '../../common/processes.ts';
 import { STOPPING } from '../../common/cast.ts';
-import { markInternal } from '../../common/processes.ts';
 import { pause } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';

@@ -1,5 +1,5 @@
 /** The register of a lease. A lease is live while its register exists, and its id is never used again. */
-import { isPid, type Pid } from '../../../runtime/index.ts';
+import { isPid, type Env, type Pid } from '../../../runtime/index.ts';
 import { prefixOf, registerKey, type RegisterKey } from '../../backends/registers.ts';
 import { isCount, object } from '../../common/shape.ts';
 
@@ -31,4 +31,40 @@ export function isLeaseRecord(value: unknown): value is LeaseRecord {
 
 export function leaseKey(id: LeaseId): RegisterKey {
   return registerKey('lease', '$lease', 'node', id);
+}
+
+export const LEASE_MS_DEFAULT = 5000;
+export const LEASE_MS_MIN = 250;
+
+export interface LeaseTimes {
+  /** T: other nodes expire a lease that has not changed for this long. */
+  readonly leaseMs: number;
+  readonly renewMs: number;
+  /** F: the holder's deadline, counted from when it sent its last successful renewal. */
+  readonly validMs: number;
+  /** S: the time that holders have to stop after the deadline. */
+  readonly stopMs: number;
+}
+
+/** The shares satisfy T (1 - rho) > F (1 + rho) + S (1 - rho^2) for a clock rate error rho of up to 1.5 %. */
+export function leaseTimes(leaseMs: number): LeaseTimes {
+  return { leaseMs, renewMs: leaseMs / 5, validMs: 0.88 * leaseMs, stopMs: 0.09 * leaseMs };
+}
+
+/** A holder's deadline. The monotonic clock stops while the machine is suspended, so the system clock counts too. */
+export class Deadline {
+  readonly #env: Env;
+  readonly #atMs: number;
+  readonly #atSystemMs: number;
+
+  constructor(env: Env, afterMs: number) {
+    this.#env = env;
+    this.#atMs = env.now() + afterMs;
+    this.#atSystemMs = env.systemTime() + afterMs;
+  }
+
+  /** Negative after the deadline. */
+  remainingMs(): number {
+    return Math.min(this.#atMs - this.#env.now(), this.#atSystemMs - this.#env.systemTime());
+  }
 }

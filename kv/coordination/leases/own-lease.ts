@@ -6,8 +6,7 @@ import { KEEP, type ChangeResult, type RegisterChange, type Registers } from '..
 import { asStoreError, StoreError } from '../../errors.ts';
 import { randomId } from '../../common/random-id.ts';
 import { pause } from '../../common/waiting.ts';
-import { leaseKey, type LeaseId, type LeaseRecord } from './lease.ts';
-import { Deadline, type LeaseTimes } from './times.ts';
+import { Deadline, leaseKey, type LeaseId, type LeaseRecord, type LeaseTimes } from './lease.ts';
 
 export interface LeaseOwner {
   isLeaseNeeded(): boolean;

@@ -3,7 +3,7 @@ import type { Env } from '../../../runtime/index.ts';
 import { describeValue } from '../../../runtime/internal.ts';
 import type { OutcomeOfFailure, StoreError } from '../../errors.ts';
 import { fenceKey, type FenceOptions, type HeldLock, type HoldState } from '../../store/fence.ts';
-import { asListener } from '../../common/as-listener.ts';
+import { asListener } from '../../common/processes.ts';
 import { coordinationError } from '../error-messages.ts';
 import type { Channel, ClientEvent } from '../service/client.ts';
 import { fromSentError, type LossReason } from '../service/messages.ts';

@@ -28,9 +28,8 @@ import { StoreServer } from '../../common/store-server.ts';
 import { pause, within } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/lease-watcher.ts';
-import type { Incarnation, LeaseId, LeaseRecord } from '../leases/lease.ts';
+import { leaseTimes, type Incarnation, type LeaseId, type LeaseRecord } from '../leases/lease.ts';
 import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
-import { leaseTimes } from '../leases/times.ts';
 import { log } from '../log-messages.ts';
 import { LockTable, type TrackedRequest } from './lock-table.ts';
 import {

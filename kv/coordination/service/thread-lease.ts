@@ -2,7 +2,7 @@
  * The node's lease as one thread knows it. The thread keeps the deadline itself, in case the lock server is blocked.
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import { Deadline, LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../leases/times.ts';
+import { Deadline, LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../leases/lease.ts';
 import type { LeaseEvent, LossReason } from './messages.ts';
 
 export interface LeaseDependent {

@@ -45,7 +45,7 @@ import { Subscribers } from '../../membership/subscribers.ts';
 import { proposerName } from '../../common/bucket-names.ts';
 import { randomId } from '../../common/random-id.ts';
 import type { Shape } from '../../common/shape.ts';
-import { tellStep } from '../../common/start-steps.ts';
+import { tellStep } from '../../common/cast.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { externalError } from './error-messages.ts';
 import { ExternalProposerServer } from './proposer-server.ts';

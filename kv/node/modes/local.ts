@@ -2,6 +2,7 @@
  * Local mode: the processes of an application on one machine form a cluster of size one. The process that holds the
  * lock on the data directory is the voter, and the others wait for that lock (membership/standby.ts).
  */
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { hostOf, invalidArgument, isLoopback } from '../../../runtime/internal.ts';
 import { assertDataDir } from '../../membership/options.ts';
@@ -11,7 +12,6 @@ import { nodeError } from '../error-messages.ts';
 import { nodeStorage, type QuorateOptions } from '../quorate-options.ts';
 import { uniqueName, type Deployment } from './deployment.ts';
 import { localDirectory, mainScript, prepareDirectory } from './local-directory.ts';
-import { findPlatform, isInContainer } from './platforms.ts';
 
 const HOST = '127.0.0.1';
 const UNSUPPORTED = ['clusterSize', 'bootstrap', 'replaceAfterMs', 'epmd', 'resolve', 'env', 'transport'] as const;
@@ -47,4 +47,27 @@ function assertLocalOptions(options: QuorateOptions): void {
     throw invalidArgument('startQuorate', 'name', 'a name at 127.0.0.1 in local mode', name);
   if (listen?.host !== undefined && !(typeof listen.host === 'string' && isLoopback(listen.host)))
     throw invalidArgument('startQuorate', 'listen.host', 'a loopback address in local mode', listen.host);
+}
+
+/** Variables that a platform sets in its instances, and that its tools do not set on a developer's machine. */
+const PLATFORMS: Readonly<Record<string, string>> = {
+  K_SERVICE: 'Cloud Run',
+  CLOUD_RUN_JOB: 'Cloud Run',
+  KUBERNETES_SERVICE_HOST: 'Kubernetes',
+  ECS_CONTAINER_METADATA_URI: 'Amazon ECS',
+  ECS_CONTAINER_METADATA_URI_V4: 'Amazon ECS',
+  FLY_MACHINE_ID: 'Fly.io',
+  DYNO: 'Heroku',
+  RENDER_INSTANCE_ID: 'Render',
+  RAILWAY_REPLICA_ID: 'Railway',
+};
+
+function findPlatform(environment: NodeJS.ProcessEnv): { platform: string; variable: string } | null {
+  const found = Object.entries(PLATFORMS).find(([variable]) => environment[variable]);
+  return found === undefined ? null : { platform: found[1], variable: found[0] };
+}
+
+/** Docker and Podman each create a file. Podman, LXC and systemd-nspawn set the variable. */
+function isInContainer(environment: NodeJS.ProcessEnv): boolean {
+  return Boolean(environment['container']) || existsSync('/.dockerenv') || existsSync('/run/.containerenv');
 }

@@ -9,7 +9,7 @@
 import { refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { hasCode, type Self } from '../../../runtime/index.ts';
 import { isBucketHere } from '../../bucket/client.ts';
-import { collectCells, isUnchanged } from '../../bucket/collect-keys.ts';
+import { collectCells, isUnchanged, lookInTurn } from '../../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../../bucket/learner/feed-terms.ts';
 import type { GapReason } from '../../bucket/learner/learner.ts';
 import { selectsOf } from '../../common/selector.ts';
@@ -23,9 +23,8 @@ import { runRequest } from '../../bucket/operations/run-request.ts';
 import { pause } from '../../common/waiting.ts';
 import { tellTrouble } from '../../common/cast.ts';
 import type { EventQueue } from './event-queue.ts';
-import { lookInTurn } from '../../bucket/looks.ts';
 import { Subscription, type WatchPlan } from '../../bucket/learner/subscription.ts';
-import { awaitSlice } from './slices.ts';
+import { awaitSlice } from '../../common/turns.ts';
 import { askTogether } from './together.ts';
 import { Tracks, type Told } from './tracks.ts';
 

@@ -6,8 +6,8 @@ import { termToText } from '../../../runtime/internal.ts';
 import type { OperationRequest } from '../../bucket/requests.ts';
 import { actorPrefix, nextDueMs, type StoredActor } from '../../coordination/actors/record.ts';
 import { wakeupPrefix } from '../../coordination/actors/wakeups.ts';
+import { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
-import { untilKnown } from '../../common/until-known.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
 import { plain, type Done } from '../../bucket/operations/results.ts';
@@ -150,4 +150,26 @@ function requestFor({ key, value, until, parent }: BackupEntry, parentCell: Cell
 
 function write(bucket: string, request: OperationRequest, signal: AbortSignal): Promise<Done> {
   return untilKnown(() => runRequest(bucket, request, retrying(signal), asOutcome));
+}
+
+/**
+ * Repeats what can be done twice until it is known to be done. Ends at the latest when the lock is lost, with the
+ * outcome `unknown` if that of an earlier attempt was.
+ */
+export async function untilKnown<T>(write: () => Promise<T>): Promise<T> {
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      if (error.code === 'unknown') continue;
+      if (isFirst || error.outcome !== 'not-applied') throw error;
+      throw new StoreError(
+        error.code,
+        'unknown',
+        `one attempt may take effect, and the next failed: ${error.message}`,
+        { cause: error, details: error.details },
+      );
+    }
+  }
 }

@@ -3,11 +3,10 @@
  * talks to all members, so its locks do not depend on the node that it contacted first.
  */
 import { hasCode, type LocalNode, type Self } from '../../../runtime/index.ts';
-import { hasLocks, startClusterRoot, stopClusterRoot } from '../../node/cluster-tree.ts';
-import type { BucketSpec } from '../../node/cluster-tree.ts';
+import { hasLocks, startClusterRoot, stopClusterRoot, type BucketSpec } from '../../node/cluster-tree.ts';
 import { realEnv, runProcess, sleep } from '../../../runtime/internal.ts';
 import type { ClusterStatus } from '../../membership/status.ts';
-import { LEASE_MS_DEFAULT } from '../../coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { LOCK_BUCKET } from '../../coordination/service/messages.ts';
 import { drainLocks } from '../../node/coordination.ts';
 import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';

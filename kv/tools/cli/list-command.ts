@@ -1,7 +1,7 @@
 /** `quorate locks` and `quorate singletons` list the holders and waiters, and take a lock away with `--release`. */
 import { hasCode } from '../../../runtime/index.ts';
 import { describeValue, realEnv, sleep } from '../../../runtime/internal.ts';
-import { LEASE_MS_DEFAULT } from '../../coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { listLocks, takeAway, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
 import { StoreError } from '../../errors.ts';
 import type { ListCommand } from './commands.ts';

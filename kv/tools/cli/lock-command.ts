@@ -4,7 +4,7 @@
  */
 import { hasCode, type Env } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
-import { Deadline } from '../../coordination/leases/times.ts';
+import { Deadline } from '../../coordination/leases/lease.ts';
 import type { Hold } from '../../coordination/locks/hold.ts';
 import { withLock } from '../../coordination/locks/with-lock.ts';
 import { CommandError } from './exit-codes.ts';

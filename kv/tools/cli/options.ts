@@ -3,7 +3,7 @@
  * anything is started.
  */
 import { parseArgs } from 'node:util';
-import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/lease.ts';
 import { peerName } from '../../membership/peer-names.ts';
 import { readPeers } from '../../node/modes/peers.ts';
 import { peersOf } from '../../node/settings.ts';

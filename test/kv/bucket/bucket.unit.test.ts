@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import { Bucket, Cluster, PauseUntil, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { decodeValue } from '../../../kv/key.ts';
 import { PROTOCOL_VERSION } from '../../../kv/membership/messages.ts';

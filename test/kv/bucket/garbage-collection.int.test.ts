@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, PaxosKV, type Quorate } from '../../../kv/index.ts';
-import { Forgetting } from '../../../kv/bucket/proposer/forgetting.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { Forgetting } from '../../../kv/bucket/proposer/batches.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import type { Acceptor } from '../../../kv/paxos/acceptor.ts';
 import { compareBallots, ZERO } from '../../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, Prepare } from '../../../kv/paxos/messages.ts';

@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
-import type { BucketContext } from '../../../kv/bucket/context.ts';
+import { localBucket, type BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import { Bucket, cron, kv, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
 import { accepted, encodeKey } from '../../../kv/key.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CASPaxos, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { AcceptorEngine } from '../../../kv/bucket/acceptor/acceptor-engine.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { readRequests, type RequestBatch } from '../../../kv/bucket/wire.ts';
 import type { ProposerLimits } from '../../../kv/paxos/proposer-state.ts';

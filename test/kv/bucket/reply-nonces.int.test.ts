@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AcceptorEngine } from '../../../kv/bucket/acceptor/acceptor-engine.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import { pushReply, replyTerm } from '../../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { fieldsOf } from '../../../kv/storage/fields.ts';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import { Bucket, PaxosKV, type Quorate } from '../../../kv/index.ts';
 import type { Ballot, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';

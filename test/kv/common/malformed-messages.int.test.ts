@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import { PaxosKV, Paxtor, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { PROTOCOL_VERSION } from '../../../kv/membership/messages.ts';
 import { CLUSTER } from '../../../kv/common/cast.ts';

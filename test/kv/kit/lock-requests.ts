@@ -1,6 +1,6 @@
 /** Lock requests that a test starts, inspects and ends from outside. */
 import { Paxtor, withLock, type Hold, type StoreError, type WithLockOptions } from '../../../kv/index.ts';
-import { LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../../../kv/coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { TestNode } from '../../../kv/tools/testing/index.ts';
 import { spawn, type Pid } from '../../../runtime/index.ts';
 import { equalTerms } from '../../../runtime/internal.ts';

@@ -1,6 +1,6 @@
 /** Three nodes in one thread, for all tests of a file. */
 import { after, before } from 'node:test';
-import { dropLocal, keepLocal, localBucket } from '../../../kv/bucket/local.ts';
+import { dropLocal, keepLocal, localBucket } from '../../../kv/bucket/context.ts';
 import type { Quorate, QuorateOptions } from '../../../kv/index.ts';
 import type { Self } from '../../../runtime/index.ts';
 import { InsideCluster } from './cluster-inside.ts';

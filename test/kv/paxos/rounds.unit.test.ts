@@ -1,21 +1,18 @@
 /** Whole operations on the step functions: the textbook duels, repair, and what each operation costs. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { Overtaken } from '../../../kv/bucket/proposer/overtaken.ts';
+import { Overtaken } from '../../../kv/bucket/proposer/contenders.ts';
 import { createChange, createCollect, createErase, createPut, createRead } from '../../../kv/paxos/operation.ts';
-import { TOMBSTONE } from '../../../kv/paxos/change.ts';
+import { TOMBSTONE, type Change } from '../../../kv/paxos/change.ts';
 import { observe } from '../../../kv/paxos/lifetimes.ts';
 import { stepConfig, stepConnected } from '../../../kv/paxos/proposer.ts';
-import { createAcceptor } from '../../../kv/paxos/acceptor.ts';
+import { createAcceptor, type Acceptor } from '../../../kv/paxos/acceptor.ts';
 import { adopt } from '../../../kv/paxos/transfer.ts';
-import { resultOf, SmallCluster } from './small-cluster.ts';
+import { resultOf, SmallCluster, type InFlight } from './small-cluster.ts';
 import type { Needs } from '../../../kv/bucket/context.ts';
-import type { Acceptor } from '../../../kv/paxos/acceptor.ts';
-import type { Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
-import type { InFlight } from './small-cluster.ts';
 
 const add: Change = (cell) => {
   const value = (cell !== null && cell.live ? (cell.value as number) : 0) + 1;

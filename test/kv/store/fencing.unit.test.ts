@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, mock, test } from 'node:test';
 import { CASPaxos, kv, PaxosKV, Paxtor, withLock, type Hold, type StoreError } from '../../../kv/index.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import type { LockHold } from '../../../kv/coordination/locks/hold.ts';
 import { isForgettable } from '../../../kv/paxos/change.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';

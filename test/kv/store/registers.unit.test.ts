@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CASPaxos, kv, PaxosKV, type StoreError } from '../../../kv/index.ts';
-import { localBucket } from '../../../kv/bucket/local.ts';
+import { localBucket } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
 import { hasCode } from '../../../runtime/errors.ts';

@@ -1,7 +1,7 @@
 /**
  * The safety of locks and roles as their holders see it: mutual exclusion, tokens, and the promise of `remainingMs`.
  */
-import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
+import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';

@@ -13,7 +13,7 @@ const WATCHER = 'coordination/leases/lease-watcher';
 
 export const LOCK_CONTROLS: readonly ClusterControl[] = [
   control('no-margin', 'a lease outlasts its deadline by the clock error and the stop time', 'locks/takeovers', [
-    'coordination/leases/times',
+    'coordination/leases/lease',
     'validMs: 0.88',
     'validMs: 1',
   ]),
@@ -52,7 +52,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'current?.value ?? this.#record()',
   ]),
   control('sleep-unnoticed', 'a deadline also counts the time that the machine has slept', 'locks/takeovers', [
-    'coordination/leases/times',
+    'coordination/leases/lease',
     'this.#atSystemMs - this.#env.systemTime()',
     'Infinity',
   ]),

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
-import type * as LocalModule from '../../../kv/bucket/local.ts';
+import type * as LocalModule from '../../../kv/bucket/context.ts';
 import type * as RegistersModule from '../../../kv/backends/registers.ts';
 import type * as ScriptsModule from '../../../kv/backends/redis/scripts.ts';
 import type * as RedisModule from '../../../kv/backends/redis/backend.ts';
@@ -67,7 +67,7 @@ export interface ModuleReplacement {
 
 const MODULES = [
   'kv/index',
-  'kv/bucket/local',
+  'kv/bucket/context',
   'kv/backends/registers',
   'kv/backends/redis/backend',
   'kv/backends/redis/scripts',

@@ -3,7 +3,7 @@
  * asked of them in `workload.ts`, and what must hold is in `checks.ts`.
  */
 import type { Registers } from '../../../kv/backends/registers.ts';
-import { leaseTimes } from '../../../kv/coordination/leases/times.ts';
+import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
 import type { Life, Machine } from '../../../kv/tools/testing/life.ts';

@@ -55,7 +55,7 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'return true ?',
   ]),
   control('lists-one', 'a listing scans a quorum of the Redis servers', 'restarts', [
-    'listing',
+    'acceptor',
     'scanned.length < quorumSize(size)',
     'false',
   ]),

@@ -14,7 +14,7 @@ import { presentScheduler } from '../../../../kv/common/scheduler.ts';
 import { NOTHING_HELD } from '../../../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
-import { LOOKS_AT_ONCE } from '../../../../kv/bucket/looks.ts';
+import { LOOKS_AT_ONCE } from '../../../../kv/bucket/collect-keys.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
 import { assertLinearFar } from '../../../supervisors/linear.ts';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localBucket } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/context.ts';
 import {
   pushRequest,
   readReplies,

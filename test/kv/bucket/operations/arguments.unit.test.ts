@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { CASPaxos, Cluster, kv, PaxosKV, Versions, type Quorate, type StoreError } from '../../../../kv/index.ts';
 import { LearnerServer } from '../../../../kv/bucket/learner/learner-server.ts';
 import { isLearnedTerm } from '../../../../kv/bucket/learner/feed-terms.ts';
-import { localBucket } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../../kv/bucket/proposer/proposer-engine.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';

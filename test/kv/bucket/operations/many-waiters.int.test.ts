@@ -1,7 +1,7 @@
 /** Many who wait for one thing, and give up. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ChangeQueue } from '../../../../kv/bucket/proposer/change-queue.ts';
+import { ChangeQueue } from '../../../../kv/bucket/proposer/contenders.ts';
 import { cron, Paxtor, type StoreError } from '../../../../kv/index.ts';
 import { Turn } from '../../../../kv/common/key-turns.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV, startQuorate, type Quorate, type StoreError } from '../../../../kv/index.ts';
 import { runElsewhere } from '../../../../kv/bucket/client.ts';
-import { localBucket } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/context.ts';
 import type { OperationRequest, Settled } from '../../../../kv/bucket/requests.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../../runtime/errors.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { localBucket } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/context.ts';
 import type { Settled } from '../../../../kv/bucket/requests.ts';
 import { kv, locks, PaxosKV, Paxtor, Versions, withLock, type StoreError } from '../../../../kv/index.ts';
 import { createCollect } from '../../../../kv/paxos/operation.ts';

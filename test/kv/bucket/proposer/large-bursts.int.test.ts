@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { kv, PaxosKV, type Quorate } from '../../../../kv/index.ts';
 import { Replies } from '../../../../kv/bucket/acceptor/replies.ts';
 import { Batches } from '../../../../kv/bucket/proposer/batches.ts';
-import { localBucket } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/context.ts';
 import { createOperationOf } from '../../../../kv/bucket/requests.ts';
 import { encodeKey, encodeValue } from '../../../../kv/key.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';

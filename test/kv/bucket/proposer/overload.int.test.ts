@@ -1,8 +1,7 @@
 /** When more is asked than can be done, what can be done is. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Admission, AT_ONCE, sized } from '../../../../kv/bucket/admission.ts';
-import { Backlog } from '../../../../kv/bucket/backlog.ts';
+import { Admission, AT_ONCE, Backlog, sized } from '../../../../kv/bucket/admission.ts';
 import { PaxosKV } from '../../../../kv/index.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';

@@ -1,7 +1,7 @@
 /** The cost of a node's lease does not depend on how many locks it holds. Time is simulated. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEASE_MS_DEFAULT } from '../../../../kv/coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT } from '../../../../kv/coordination/leases/lease.ts';
 import { withLock } from '../../../../kv/index.ts';
 import { heapKept } from '../../../kit/heap.ts';
 import { isSoak } from '../../../kit/soak.ts';

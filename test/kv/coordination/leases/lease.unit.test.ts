@@ -1,8 +1,7 @@
 /** The life of a node's lease, in simulated time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEASE_PREFIX } from '../../../../kv/coordination/leases/lease.ts';
-import { leaseTimes } from '../../../../kv/coordination/leases/times.ts';
+import { LEASE_PREFIX, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
 import { Cluster, withLock } from '../../../../kv/index.ts';
 import { countOperations, withWorld, type LeaseWorld } from '../../kit/lease-world.ts';
 

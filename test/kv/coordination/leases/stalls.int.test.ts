@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosRegisters } from '../../../../kv/backends/paxos.ts';
 import { registerKey, type Registers } from '../../../../kv/backends/registers.ts';
-import { LEASE_MS_DEFAULT, leaseTimes } from '../../../../kv/coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
 import { kv, withLock } from '../../../../kv/index.ts';
 import { isSoak, times } from '../../../kit/soak.ts';
 import { withWorld, type LeaseWorld } from '../../kit/lease-world.ts';

@@ -1,8 +1,7 @@
 /** How soon a lock passes on after its holder's node has ended, in simulated time and with the default lease. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEASE_PREFIX } from '../../../../kv/coordination/leases/lease.ts';
-import { LEASE_MS_DEFAULT as T } from '../../../../kv/coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT as T, LEASE_PREFIX } from '../../../../kv/coordination/leases/lease.ts';
 import { lockPrefix } from '../../../../kv/coordination/service/queue.ts';
 import { Paxtor, withLock, type WithLockOptions } from '../../../../kv/index.ts';
 import { withWorld, type Claim, type LeaseWorld } from '../../kit/lease-world.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { LEASE_MS_MIN, leaseTimes, type LeaseTimes } from '../../../../kv/coordination/leases/times.ts';
+import { LEASE_MS_MIN, leaseTimes, type LeaseTimes } from '../../../../kv/coordination/leases/lease.ts';
 import { startQuorate } from '../../../../kv/index.ts';
 import { readLeaseMs } from '../../../../kv/node/coordination.ts';
 import { badarg } from '../../../kit/errors.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localBucket } from '../../../../kv/bucket/local.ts';
+import { localBucket } from '../../../../kv/bucket/context.ts';
 import { Bucket, Cluster, kv, PaxosKV, startQuorate, type Quorate, type WatchEvent } from '../../../../kv/index.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
 import { atom } from '../../../../runtime/term/atom.ts';

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { test } from 'node:test';
 import type { ClusterStatus } from '../../../../kv/index.ts';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import { LEASE_MS_DEFAULT } from '../../../../kv/coordination/leases/times.ts';
+import { LEASE_MS_DEFAULT } from '../../../../kv/coordination/leases/lease.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { isAlive, WHOLE_FILE, type Owner } from '../../../kit/programs.ts';
