@@ -1,8 +1,10 @@
 /**
- * How much a proposer has under way. A burst of thousands of operations, or of large values, would else wait for its
- * own answers so long that all of it is sent again and again; so the others wait here (backlog.ts), and their time
- * runs. Answers are taken to be about as large as the last ones. What a read or a promise brings a member sees in its
- * own table; a node without one begins a burst of reads with a few.
+ * Admission control: limits the operations and bytes that a proposer has in flight. Without a limit, a large burst
+ * would delay its own replies until all of it is retransmitted. Other operations wait in a backlog, where their
+ * timeouts keep running.
+ *
+ * The size of a reply is estimated from recent replies. A voter also looks the value up in its own table. A non-voting
+ * node has no table, so it starts a burst of reads with only a few of them.
  */
 import { Fifo, Line } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
@@ -11,19 +13,19 @@ import type { Acceptor } from '../paxos/acceptor.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
 
-/** So many operations at a time. Whoever has masses of them leaves room for others. */
+/** The most operations in flight. Background work stays below this limit, to leave capacity for callers. */
 export const AT_ONCE = 256;
 const BYTES_AT_ONCE = 4 * 1024 * 1024;
 const FIRST_READS = 32;
-/** For so long a burst of reads is taken for one that goes on. */
+/** A burst of reads counts as ongoing for this long. */
 const BURST_MS = 1000;
 const NOTED_BYTES = 1024;
-/** Replies to what was given up that take longer count as lost. */
+/** The replies to an abandoned operation count as lost after this time. */
 const LOST_MS = 500;
 
 const sizes: WeakMap<Operation, number> = new WeakMap();
 
-/** Notes how large the largest value is that it writes or reads: many small ones cost little. */
+/** Records the size of the largest value that the operation reads or writes. Small values are not recorded. */
 export function sized(operation: Operation, bytes: number): Operation {
   if (bytes >= NOTED_BYTES && bytes > sizeOf(operation)) sizes.set(operation, bytes);
   return operation;
@@ -33,7 +35,7 @@ export function sizeOf(operation: Operation): number {
   return sizes.get(operation) ?? 0;
 }
 
-/** A value is copied, a key is also hashed and compared at each step. */
+/** A key weighs more than a value, because it is also hashed and compared at each step. */
 function weightOf(operation: Operation): number {
   return sizeOf(operation) + 4 * operation.key.length;
 }
@@ -47,14 +49,16 @@ export class Admission {
   #reads = 0;
   /** A moving average. */
   #meanAnswerBytes = 0;
-  /** Since the last tick. A member that is a quorum by itself answers at once, and never has much under way. */
+  /**
+   * The reply bytes since the last tick. This limits a cluster of one, which replies at once and has little in flight.
+   */
   #answeredBytes = 0;
   #burstUntilMs = -Infinity;
-  /** By round, what was given up and is still on its way, the oldest first. */
+  /** The abandoned operations whose messages are still in flight, by round, oldest first. */
   readonly #givenUp: Map<number, { readonly bytes: number; readonly untilMs: number }> = new Map();
   #givenUpBytes = 0;
 
-  /** Without a quorum nothing is sent, and all are answered at once. */
+  /** Without a quorum there is no limit, because nothing is sent and every operation is answered at once. */
   constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
     this.#own = own;
     this.#hasQuorum = hasQuorum;
@@ -75,7 +79,7 @@ export class Admission {
     return isAdmitted;
   }
 
-  /** One that had begun has its answer. */
+  /** Called when an admitted operation has finished. */
   leave(operation: Operation, outcome: Outcome, nowMs: number): void {
     this.#running -= 1;
     this.#bytes -= weightOf(operation);
@@ -91,7 +95,7 @@ export class Admission {
     this.#answeredBytes = 0;
   }
 
-  /** Were its room free at once, a line that is given up from its head on would all be sent. */
+  /** Keeps the capacity reserved. Otherwise a backlog whose operations time out in order would be sent in full. */
   #giveUp(operation: Operation, nowMs: number): void {
     this.#waiting.onInVain();
     const bytes = Math.max(weightOf(operation), Math.floor(this.#meanAnswerBytes));
@@ -101,7 +105,7 @@ export class Admission {
     this.#givenUpBytes += bytes;
   }
 
-  /** A reply has come. True: it was given up, and its room is free now. */
+  /** Called for each reply. Returns true if the reply frees the capacity of an abandoned operation. */
   onHeard(round: number): boolean {
     if (this.#givenUpBytes === 0) return false;
     this.#givenUpBytes -= this.#givenUp.get(round)?.bytes ?? 0;
@@ -123,7 +127,7 @@ export class Admission {
     return next;
   }
 
-  /** Takes out one that waits; false when it does not. */
+  /** Removes a waiting operation. Returns false if the operation was not waiting. */
   remove(operation: Operation): boolean {
     return this.#waiting.delete(operation);
   }
@@ -146,16 +150,16 @@ export class Admission {
 }
 
 const NEWEST_FOR_EACH = 7;
-/** So that the order is soon back when the overload is over. */
+/** This limit restores FIFO order soon after an overload has ended. */
 const IN_VAIN_MAX = 64;
 
 type Item = Pick<Operation, 'kind' | 'key'>;
 
-/** The way to the newest. It may have some that have left. */
+/** Finds the newest waiting item. It may still contain items that have left the backlog. */
 class Stack<T extends Item> {
   readonly #items: T[] = [];
   readonly #writes: Map<string, Fifo<T>> = new KeyMap();
-  /** Of all that it ever had. */
+  /** The number of items ever pushed. */
   count = 0;
 
   constructor(items: Iterable<T>) {
@@ -171,7 +175,7 @@ class Stack<T extends Item> {
     this.#writes.set(item.key, writes);
   }
 
-  /** The newest of those, or the first write of its key. */
+  /** Returns the newest waiting item, or the oldest waiting write of that item's key. */
   next(waiting: ReadonlySet<T>): T | undefined {
     const items = this.#items;
     while (items.length > 0 && !waiting.has(items.at(-1) as T)) items.pop();
@@ -182,6 +186,12 @@ class Stack<T extends Item> {
   }
 }
 
+/**
+ * A queue that makes progress under overload. In FIFO order, each operation would start just before its caller times
+ * out, and none would finish. So for each operation that was started and then abandoned, a few of the newest go first
+ * (adaptive LIFO: Maurer, "Fail at Scale", 2015). This also works for callers that have a signal instead of a deadline,
+ * and the oldest operations still get turns. No operation overtakes a write of its own key.
+ */
 export class Backlog<T extends Item> extends Line<T> {
   /** Null until the newest is asked for. */
   #stack: Stack<T> | null = null;
@@ -200,17 +210,17 @@ export class Backlog<T extends Item> extends Line<T> {
     return wasThere;
   }
 
-  /** One that had begun was given up. */
+  /** Called when an operation was abandoned after it had started. */
   onInVain(): void {
     if (this.size > 0 && this.#inVain < IN_VAIN_MAX) this.#inVain += 1;
   }
 
-  /** Whose turn it is. */
+  /** The item to serve next. */
   get next(): T | undefined {
     return this.#turnsOfNewest === 0 ? this.first : (this.#stack ??= new Stack(this)).next(this);
   }
 
-  /** `next` has its turn. */
+  /** Removes the item that `next` returned. */
   serve(item: T): void {
     if (this.#turnsOfNewest > 0) this.#turnsOfNewest -= 1;
     else if (this.#inVain > 0) {

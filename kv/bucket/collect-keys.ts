@@ -249,19 +249,23 @@ function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough
   });
 }
 
-/** No fewer: members go through their table once for all who ask together. */
+/** The most concurrent requests per queue. It is high because a member scans its table once for concurrent requests. */
 export const LOOKS_AT_ONCE = 256;
 
 interface Line {
   count: number;
-  /** How many have had their answer. */
+  /** The number of requests that were answered. */
   served: number;
   readonly waiting: Fifo<() => void>;
 }
 
 const linesOf: WeakMap<Scheduler, Map<string, Line>> = new WeakMap();
 
-/** There is a line for each name. Who gets no answer while others do was crowded out, and looks again. */
+/**
+ * Limits the concurrent listing requests of a thread, with one queue per `name`. Members drop requests that have waited
+ * too long, so most of a burst of thousands would find no quorum. A request that gets no answer while others do is
+ * retried.
+ */
 export async function lookInTurn<T>(
   at: Scheduler,
   name: string,

@@ -99,6 +99,10 @@ export function takePart<K extends keyof Parts>(
   });
 }
 
+/**
+ * The buckets that run on this thread. Callers on the same thread reach the proposer with a function call instead of a
+ * message. The table is per scheduler because several nodes can share a thread.
+ */
 const here: WeakMap<Scheduler, Map<string, BucketContext>> = new WeakMap();
 
 export function keepLocal(at: Scheduler, shared: BucketContext): void {

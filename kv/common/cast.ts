@@ -1,4 +1,4 @@
-/** How the processes of the store take messages from other nodes, and tell those of their own node something. */
+/** Helpers for the messages that the processes of the store receive from other nodes and send within their node. */
 import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
 import { GEN_CAST, nameAtom, nobodyOf, tuple2, type Scheduler } from '../../runtime/internal.ts';
 
@@ -47,7 +47,7 @@ export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): vo
 
 export const START_WATCH: Atom = nameAtom('$start');
 
-/** Another step begins, which waits for `what`. Outside of a start nobody hears it. */
+/** Reports to node/start-watch.ts that the start has reached a step that waits for `what`. It has no effect later. */
 export function tellStep(at: Scheduler, what: string): void {
   const watch = at.whereis(START_WATCH);
   if (watch !== undefined) at.send(nobodyOf(at), watch, what);

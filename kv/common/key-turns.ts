@@ -1,25 +1,25 @@
 /**
- * The swaps of one key that one thread makes take turns. Of n at once all but one would fail and begin again: n² in
- * all, and a load that never drains. It is for speed alone; a swap out of turn is as safe as any.
- * The callers of one `once` take turns too: there it is the lock that keeps them apart.
+ * A queue per key for the compare-and-swap operations of one thread. If n of them ran concurrently, all but one would
+ * fail and retry, which takes O(n²) attempts. The queue is only an optimization, and safety does not depend on it.
+ * Callers of `once` use it too, so that only one of them per thread requests the lock.
  */
 import { Line, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 
-/** The scheduler of a thread, or a backend. Each has lines of its own. */
+/** The scheduler of a thread, or a backend. Each owner has its own queues. */
 type Owner = Pick<Scheduler, 'env'>;
 
-/** Tells one that waits that it is its turn, or that it needs none; false when it does not take it. */
+/** Tells a waiter that its turn has come, or that it no longer needs one. Returns whether it took the turn. */
 type Offer = (isNeeded: boolean) => boolean;
 
-/** With less time left a turn is not taken: under overload each would else begin too late, and none be done. */
+/** A waiter with less time left declines its turn. Under overload, every operation would otherwise start too late. */
 const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
 /** A key has an entry while an operation has its turn. The entry is null until another operation waits. */
 const linesOf: WeakMap<Owner, Map<string, Line<Offer> | null>> = new WeakMap();
 
-/** The place of one operation in the line of its key. */
+/** The place of one operation in the queue of its key. */
 export class Turn {
   readonly #at: Owner;
   readonly #lines: Map<string, Line<Offer> | null>;
@@ -33,7 +33,7 @@ export class Turn {
     linesOf.set(at, this.#lines);
   }
 
-  /** False when it is another's. */
+  /** Takes the turn if it is free. Returns whether this operation has the turn. */
   take(): boolean {
     if (!this.#lines.has(this.#name)) {
       this.#lines.set(this.#name, null);
@@ -42,7 +42,7 @@ export class Turn {
     return this.#isHeld;
   }
 
-  /** After `take` has failed. False when the time is up, the signal aborts, or no turn is needed any more. */
+  /** Waits after `take` has failed. Resolves to false on a timeout, on an abort, or if no turn is needed any more. */
   wait(
     timeoutMs: number,
     signal: AbortSignal | undefined,
@@ -71,7 +71,7 @@ export class Turn {
     });
   }
 
-  /** Hands it on, if this one has it. Not `isNeeded`: what all wait for is done. */
+  /** Passes the turn on, if this operation has it. If `isNeeded` is false, all waiters resume without a turn. */
   pass(isNeeded = true): void {
     if (!this.#isHeld) return;
     this.#isHeld = false;

@@ -66,7 +66,10 @@ export async function tryCall<T>(at: Scheduler, call: (self: Self) => Promise<T>
 
 const listeners: WeakMap<Scheduler, Self> = new WeakMap();
 
-/** Calls `tell` at once, as a process that this thread keeps for that: a new one when the last has ended. */
+/**
+ * Calls a listener of the application synchronously, on behalf of a process that this thread keeps for that purpose. A
+ * listener that ends its calling process thus cannot end a process of the store.
+ */
 export function asListener(tell: () => void): void {
   const self = currentSelf();
   if (self === undefined || !innerOf(self).alive) return tell();

@@ -1,15 +1,19 @@
 /**
- * Work that grows with the number of keys is done a few milliseconds at a time. The thread also answers the beats of
- * lock holders, and members that stand still together for most of a second cost everybody their locks.
+ * Splits long work into time slices, so that it does not block the event loop. A blocked store thread cannot renew its
+ * lease, and its node then loses its locks.
+ *
+ * - `TimeSlicer` runs synchronous steps for an acceptor, in slices of a fixed length.
+ * - `awaitSlice` delays the asynchronous code of watches, in slices that grow with the load of the thread.
  */
 import type { Env } from '../../runtime/index.ts';
 import { afterTurn, Fifo, type Scheduler } from '../../runtime/internal.ts';
 
 const TURN_MS = 2;
 
-/** Does one step. True: there was none left. */
+/** Does one step, and returns true if no step was left. */
 type Job = () => boolean;
 
+/** Runs loops in slices of 2 ms that they all share. Unfinished loops continue in round-robin order. */
 export class Turns {
   readonly #env: Env;
   readonly #signal: AbortSignal;
@@ -19,14 +23,14 @@ export class Turns {
   #leftMs: number = TURN_MS;
   #isArmed = false;
 
-  /** Nothing goes on after the `signal`. `afterTurn` follows what was put off, and so has no caller to return to. */
+  /** No deferred work runs after `signal` aborts. `afterSlice` runs after each piece of deferred work. */
   constructor(env: Env, signal: AbortSignal, afterTurn: () => void = () => undefined) {
     this.#env = env;
     this.#signal = signal;
     this.#afterTurn = afterTurn;
   }
 
-  /** At once as long as all together take little time. `step` has to look whether it is still right. */
+  /** Starts synchronously if the slice has time left. A step may run much later, so it must check its preconditions. */
   each<T>(items: Iterable<T>, step: (item: T) => void): void {
     const rest = items[Symbol.iterator]();
     this.#work(() => {
@@ -37,8 +41,8 @@ export class Turns {
   }
 
   /**
-   * The same for what comes again and again: not while the last sweep `of` that is under way, or has not even begun.
-   * On a busy thread they would pile up, and leave other work no turn.
+   * Like `each`, for periodic work. It does nothing while the previous sweep with the same `id` is unfinished, because
+   * sweeps would otherwise pile up on a busy thread.
    */
   sweep<T>(of: object, items: Iterable<T>, step: (item: T) => void): void {
     if (this.#swept.has(of)) return;
@@ -68,7 +72,7 @@ export class Turns {
     this.#isArmed = true;
   }
 
-  /** One that is not done goes behind the others. */
+  /** A job that does not finish moves to the end of the queue. */
   readonly #onTurn = (): void => {
     this.#isArmed = false;
     this.#leftMs = TURN_MS;
@@ -79,7 +83,7 @@ export class Turns {
     }
   };
 
-  /** After what has arrived meanwhile. */
+  /** Runs `work` in a later turn of the event loop, after pending I/O. */
   readonly next = (work: () => void): void => {
     this.#env.yieldTurn(() => {
       if (this.#signal.aborted) return;
@@ -90,7 +94,7 @@ export class Turns {
 }
 
 const SLICE_MS = 10;
-/** On a busy thread it is as long as the rest of the turn was, up to this. */
+/** On a busy thread, a slice lasts as long as the other work since the previous slice, up to this limit. */
 const SLICE_MS_MAX = 50;
 
 interface Slice {
@@ -100,7 +104,13 @@ interface Slice {
 
 const slices: WeakMap<object, Slice> = new WeakMap();
 
-/** Undefined: go on at once. Only what the caller does before its next `await` is sure to count. */
+/**
+ * Watches run on the application's thread, where 1,000 changes for 1,000 watches are a million events. All watches of a
+ * thread therefore share one slice per turn of the event loop.
+ *
+ * Returns undefined if the caller may continue now, or else a promise for its place in a later slice. Only the work
+ * before the caller's next `await` is certain to count against the slice.
+ */
 export function awaitSlice(at: Pick<Scheduler, 'env'>): Promise<void> | undefined {
   const slice = slices.get(at);
   if (slice === undefined) return void serve(at, at.env);
@@ -116,7 +126,7 @@ async function serve(thread: object, env: Env): Promise<void> {
     slice.endsAtMs = env.now() + Math.min(SLICE_MS_MAX, Math.max(SLICE_MS, restMs));
     do {
       slice.waiting.shift()?.();
-      await Promise.resolve(); // it does its work
+      await Promise.resolve(); // Lets the resumed caller run.
     } while (slice.waiting.first !== undefined && env.now() < slice.endsAtMs);
   }
   slices.delete(thread);

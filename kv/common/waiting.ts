@@ -3,7 +3,7 @@ import type { Env } from '../../runtime/index.ts';
 import { afterTurn, onAbort } from '../../runtime/internal.ts';
 import { aborted } from '../errors.ts';
 
-/** Null when it takes longer than that. @throws `aborted` */
+/** Resolves to null if the work takes longer than `timeoutMs`. @throws `aborted` */
 export async function within<T>(
   work: Promise<T>,
   env: Env,
@@ -44,8 +44,8 @@ export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void>
 }
 
 /**
- * Resolves when the thread has had a turn, and the connection has room. With false after `restMs`: others may keep it
- * full for good.
+ * Applies backpressure to a sender. Waits for the next turn of the event loop, and then resolves to true when the
+ * connection has drained. Resolves to false after `timeoutMs`, because other senders may keep the connection full.
  */
 export async function awaitRoom(env: Env, restMs: number, drained: () => Promise<void>): Promise<boolean> {
   await afterTurn(env);

@@ -56,7 +56,11 @@ interface Position {
   readonly cursor?: string;
 }
 
-/** The keys may be deleted, and may occur on several pages. `voters` must be a quorum. Rejects if a server fails. */
+/**
+ * Lists one page of keys by scanning one server after another. Every quorum of one epoch has each chosen value
+ * somewhere, so `voters` must be a quorum. The keys may be deleted, and may occur on several pages. Rejects if a server
+ * fails.
+ */
 export async function scanQuorum(
   { epoch, size }: Config,
   voters: readonly RedisAcceptor[],

@@ -191,6 +191,7 @@ function planRecovery(survey: Survey): Step {
   return restarted.length > 0 ? { kind: 'trust', members: restarted } : blocked('redis_majority_lost');
 }
 
+/** An operator's request to add or remove one server (PROTOCOL.md, 7.10). */
 export interface Resize {
   readonly kind: 'add' | 'remove';
   readonly address: string;

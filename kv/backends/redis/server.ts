@@ -169,6 +169,7 @@ function decodeStatus([run = '', claim = '', id = '', synced, config, trusted, p
   };
 }
 
+/** Without these settings, a server could lose a write that it has acknowledged. */
 const CONFIG = {
   appendonly: 'yes',
   appendfsync: 'always',

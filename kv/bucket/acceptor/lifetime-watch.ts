@@ -26,12 +26,13 @@ import type { KeyTable } from '../../storage/keys/key-table.ts';
 import { BoundKeys } from './bound-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
 
+/** The parts of an acceptor that `LifetimeWatch` uses. */
 export interface Witness {
   readonly core: Acceptor;
-  /** What is put here is carried out when the acceptor's call returns, or one of the turns ends. */
+  /** These effects are carried out when the call into the acceptor returns, or at the end of a time slice. */
   readonly effects: AcceptorEffect[];
   readonly turns: Turns;
-  /** For what follows from a timer. */
+  /** Carries out the effects now. Timer callbacks must call it. */
   carryOut(): void;
 }
 
@@ -269,15 +270,21 @@ export class LifetimeWatch {
   }
 }
 
-/** Sweeps between two attempts, at most. */
+/** The most sweeps between two attempts to erase a key. */
 const APART_MAX = 1024;
 
 interface Ended {
   readonly life: Ballot;
-  /** The sweep before it was observed. */
+  /** The number of the last sweep before the end was observed. */
   readonly since: number;
 }
 
+/**
+ * Keys that still exist although this member has observed the end of their lifetime. The erase is retried with
+ * exponential backoff, because each attempt costs every member a write, and it keeps failing if only this member has
+ * lost its connection to a live process. The member whose observation completes the majority makes its own attempt
+ * (PROTOCOL.md, 5.2).
+ */
 class Overdue {
   readonly #keys: Map<Key, Ended> = new KeyMap();
   #sweeps = 0;
@@ -296,7 +303,7 @@ class Overdue {
     this.#keys.clear();
   }
 
-  /** Each key, with its lifetime if it is due in this sweep. With other `members` in reach all begin anew. */
+  /** Yields each key, with its lifetime if a retry is due. The backoff restarts when the connected `members` change. */
   *sweep(members: string): Generator<readonly [Key, Ballot | null]> {
     if (members !== this.#members) [this.#members, this.#changedAt] = [members, this.#sweeps];
     const sweep = (this.#sweeps += 1);

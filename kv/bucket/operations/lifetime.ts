@@ -1,4 +1,4 @@
-/** The lifetimes that a caller gave, as a cell has them. */
+/** Converts the lifetime options of a write to the form that a cell stores. */
 import { isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
 import { findScheduler, GEN_CALL, nameAtom, presentEnv, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { GenServer } from '../../../supervisors/index.ts';
@@ -65,6 +65,10 @@ export const liveCell: Style<Cell | null> = plain((outcome) =>
   outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null,
 );
 
+/**
+ * A process that lives as long as one incarnation of its node. A key that is bound to a node is also bound to this
+ * process, so that a member that started after the node went down still detects it.
+ */
 export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
 const WHO: Atom = nameAtom('who');
 const ANSWER_MS = 500;
@@ -77,7 +81,10 @@ export async function runAnchor(self: Self): Promise<never> {
   }
 }
 
-/** Each time, as one that was remembered may be of a former run. Undefined: it has none, or does not say so in time. */
+/**
+ * Asks a node for its anchor. The pid is not cached, because the node may have restarted. Resolves to undefined if the
+ * node has no anchor or does not answer in time.
+ */
 async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
   const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
   const answer: unknown = await tryCall(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));

@@ -257,10 +257,14 @@ function noQuorumInTime(bucket: string): StoreError {
   return new StoreError('timeout', 'not-applied', `bucket ${bucket}: no quorum in time; nothing was done`);
 }
 
-/** Answers that wait for the next turn; none overtakes them. */
+/** The results that wait for the next turn of the event loop. Later results queue behind them. */
 const waiting: WeakMap<Scheduler, (readonly [Settle, Settled])[]> = new WeakMap();
 
-/** An answer counts as a hand-over of the scheduler. `no_quorum` always waits a turn: only I/O brings one back. */
+/**
+ * Delivers a result that may have needed no I/O, so that a caller's loop cannot block the event loop. Each result
+ * counts against the scheduler's budget for this turn. `no_quorum` is always deferred, because only I/O can restore a
+ * quorum.
+ */
 function inTurn(at: Scheduler, settled: Settled, settle: Settle): void {
   const before = waiting.get(at);
   if (before !== undefined) return void before.push([settle, settled]);

@@ -1,4 +1,4 @@
-/** What a proposer has ready for the other members. All of them are told the same: it is encoded once. */
+/** Batches the outgoing messages of a proposer. All members get the same batch, so it is encoded once. */
 import type { Env, Self, TimerHandle } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
 import type { Config, Forget, RegisterRequest } from '../../paxos/messages.ts';
@@ -80,6 +80,11 @@ export class Batches {
 
 const HOLD_MS = 100;
 
+/**
+ * Delays the purging of tombstones by 100 to 200 ms. A purge raises the low-water mark, so a put that is still in
+ * flight with a lower ballot is refused. Its retry could not tell whether the put had been applied and purged, and
+ * would end in `unknown`. The delay gives messages that were sent before the tombstones were accepted time to arrive.
+ */
 export class Forgetting {
   readonly #env: Env;
   readonly #send: (messages: readonly Forget[]) => void;

@@ -1,7 +1,10 @@
 /**
- * Operations on one key refuse each other's ballots, reads too when they meet a write under way. While callers go on
- * asking, more of them come than get through, and then none does. So once an operation has lost an attempt it contends
- * alone for its proposer: the others on that key wait for its answer. This only decides when attempts are made.
+ * Orders the operations of one proposer that compete for a key. These classes only decide when attempts are made, so
+ * safety does not depend on them.
+ *
+ * - `ChangeQueue` runs the changes of a key one at a time.
+ * - `Contenders` lets only one operation per key retry after a conflict.
+ * - `OvertakenPuts` wakes a put that lost a collision as soon as the winner's value is chosen.
  */
 import { Line } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
@@ -14,11 +17,15 @@ import type { Proposer, ProposerEffects } from '../../paxos/proposer-state.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { Needs } from '../context.ts';
 
-/** At most so much of its time is given up. */
+/** A change is skipped only if less than this share of its timeout is left. */
 const SPARE_SHARE = 0.1;
 
+/**
+ * A FIFO queue of changes per key. Concurrent changes would invalidate each other's ballots, whereas consecutive
+ * changes can reuse the ballot that was promised to their predecessor.
+ */
 export class ChangeQueue {
-  /** Of every key that is being changed: those that wait. */
+  /** The waiting changes of each key that has a change in flight. Null until a change waits. */
   readonly #lines: Map<Key, Line<Operation> | null> = new KeyMap();
   readonly waiting: Set<Operation> = new Set();
 
@@ -26,7 +33,7 @@ export class ChangeQueue {
     return this.#lines.has(key);
   }
 
-  /** True: it may begin. False: it waits for its turn. */
+  /** Returns true if the change may start now. Otherwise the change waits until `next` returns it. */
   enter(operation: Operation): boolean {
     const { key } = operation;
     let line = this.#lines.get(key);
@@ -41,8 +48,8 @@ export class ChangeQueue {
   }
 
   /**
-   * A change has its answer: which may begin now? Not those with too little time left, if another one waits behind
-   * them: under overload each would begin just before its end, and none be done. They wait until their time is up.
+   * Called when a change has finished. Returns the change that may start now. A change with too little time left is
+   * skipped and times out, unless it is the last one. Under overload, every change would otherwise start too late.
    */
   next({ key, attempts, sentAtMs }: Operation, nowMs: number): Operation | null {
     const line = this.#lines.get(key);
@@ -58,7 +65,7 @@ export class ChangeQueue {
     return null;
   }
 
-  /** Takes out one that waits; false when it does not. */
+  /** Removes a waiting change. Returns false if the change was not waiting. */
   remove(operation: Operation): boolean {
     this.#lines.get(operation.key)?.delete(operation);
     return this.waiting.delete(operation);
@@ -69,43 +76,52 @@ const LOST_MS_MAX = 2000;
 
 interface Contest {
   leader: Operation;
-  /** What the leader's lost attempts have taken. */
+  /** The total duration of the leader's failed attempts. */
   lostMs: number;
   readonly line: Line<Operation>;
 }
 
 const NONE: readonly Operation[] = [];
 
-/** What finds a chosen value writes nothing, and needs nobody's turn. */
+/** Reads and puts write nothing if they find a chosen value, so they can resume together. */
 const goesTogether = ({ kind }: Operation): boolean => kind === 'read' || kind === 'put';
 
-/** Does it back off since others are at its key: it was refused for a higher ballot, or has found no settled value? */
+/** Whether the operation backs off because of a conflict: it met a higher ballot, or it found no settled value. */
 export function isContending(core: Proposer, { kind, attempts, refused }: Operation): boolean {
   const hasReadInVain = kind === 'read' && attempts > core.limits.rereads;
   return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || hasReadInVain);
 }
 
 /**
- * Was the key written or forgotten since `next` was promised? If another one has only prepared it, that ballot is still
- * tried: its refusal takes the round trip that he needs for his Accept, which a Prepare would undo.
+ * Whether the key was written or purged since `next` was promised. If another proposer has only prepared the key,
+ * `next` is still tried. Its refusal takes one round trip, in which that proposer can finish its Accept. An immediate
+ * Prepare would invalidate that Accept.
  */
 export function isOutdated(own: Acceptor, key: Key, next: Ballot): boolean {
   const entry = own.keys.get(key);
   return isLower(next, entry === undefined ? own.floor : maxBallot(entry.acceptedAt, entry.floorBefore));
 }
 
-/** For one that has waited between two attempts. A read begins anew: a plain one may do by now. */
+/** Resumes an operation that has waited between two attempts. A read restarts, because a plain read may now suffice. */
 export function resume(core: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   if (operation.kind === 'read') renewOperation(operation);
   attempt(core, operation, nowMs, out);
 }
 
+/**
+ * Operations on one key invalidate each other's ballots, and so do reads that meet a write in flight. Under steady load
+ * none of them would finish. So the first operation that loses an attempt becomes the leader for its key, and the
+ * others wait for its result.
+ */
 export class Contenders {
   readonly #contests: Map<Key, Contest> = new KeyMap();
-  /** Those in a line that have not begun; the others wait in the core, between two attempts. */
+  /** The queued operations that have not started. Other queued operations wait in the core, between two attempts. */
   readonly waiting: Set<Operation> = new Set();
 
-  /** True: it may begin. False: `leave` or `dissolve` gives it when it may. Plain reads disturb nobody. */
+  /**
+   * Returns true if the operation may start now, as a read always may. Otherwise `leave` or `dissolve` returns it
+   * later.
+   */
   enter(operation: Operation): boolean {
     const contest = this.#contestOf(operation);
     if (contest === undefined || operation.kind === 'read') return true;
@@ -119,8 +135,8 @@ export class Contenders {
   }
 
   /**
-   * Of one that contends: how long it should back off at most. That is what it has lost before, which grows with the
-   * round trip and with the number of proposers at the key. Null: until it is given its turn.
+   * Called when an operation has lost an attempt. Returns its longest backoff, or null if it must wait for its turn.
+   * The backoff is the time lost so far, which grows with the round trip and with the number of competing proposers.
    */
   onLost(operation: Operation, nowMs: number, attemptMs: number): number | null {
     let contest = this.#contestOf(operation);
@@ -132,12 +148,12 @@ export class Contenders {
     }
     const { lostMs } = contest;
     const tookMs = nowMs - operation.sentAtMs;
-    // one that has waited for a silent member says nothing of the round trip
+    // An attempt that waited for an unresponsive member does not measure the round trip.
     if (tookMs < attemptMs) contest.lostMs = Math.min(LOST_MS_MAX, lostMs + tookMs);
     return lostMs;
   }
 
-  /** It has its answer: which may go on now? */
+  /** Called when an operation has finished. Returns the operations that may continue now. */
   leave(operation: Operation): readonly Operation[] {
     const contest = this.#contestOf(operation);
     if (contest === undefined) return NONE;
@@ -154,7 +170,7 @@ export class Contenders {
     return this.#take(contest, next);
   }
 
-  /** If it leads, nobody waits for it any longer. */
+  /** If the operation is a leader, releases and returns all operations that wait for it. */
   dissolve(operation: Operation): readonly Operation[] {
     const contest = this.#contestOf(operation);
     if (contest?.leader !== operation) return NONE;
@@ -175,11 +191,15 @@ export class Contenders {
   }
 }
 
+/**
+ * Puts that collided with a put of another proposer, and wait until its value is chosen. They retry as soon as that is
+ * certain, instead of at the end of their backoff.
+ */
 export class Overtaken {
   readonly #shared: Needs<'acceptor'>;
   readonly #core: Proposer;
   readonly #operations: Map<Key, Operation> = new KeyMap();
-  /** Each only once: the core may put it off again without an attempt, and the two would go round in one turn. */
+  /** A put is woken only once. The core may defer it again without an attempt, which would cause an endless loop. */
   readonly #woken: WeakSet<Operation> = new WeakSet();
 
   constructor(shared: Needs<'acceptor'>, core: Proposer) {
@@ -195,7 +215,7 @@ export class Overtaken {
     this.#operations.delete(key);
   }
 
-  /** The one that can ask again now; it is no longer here then. */
+  /** Removes and returns the put of this key if it can retry now. */
   take(key: Key): Operation | null {
     const operation = this.#operations.get(key);
     if (operation === undefined || !hasQuorum(this.#core) || !this.#isDecided(operation)) return null;
@@ -205,8 +225,8 @@ export class Overtaken {
   }
 
   /**
-   * With three votes another one's value is chosen when it is here, since who sent it has it too; with more a Prepare
-   * might overtake it on its way to the others.
+   * With a quorum of two, a value that this acceptor has is chosen, because its sender has it too. With a larger
+   * quorum, a Prepare might overtake the value on its way to the other acceptors.
    */
   #isDecided({ key, ballot }: Operation): boolean {
     const own = this.#shared.acceptor?.core.keys.get(key);

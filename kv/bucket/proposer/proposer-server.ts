@@ -124,7 +124,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   }
 }
 
-/** Resolves to null if the proposer does not answer. */
+/** Asks the proposer on this node whether its bucket is ready. Resolves to null if the proposer does not answer. */
 export function readiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
   const proposer = nameAtom(proposerName(bucket));
   return tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));

@@ -1,4 +1,7 @@
-/** The register of a lease. A lease is live while its register exists, and its id is never used again. */
+/**
+ * The register and the timing of a lease (kv/paxos/PROTOCOL.md, 10). A lease is live while its register exists, and its
+ * id is never used again.
+ */
 import { isPid, type Env, type Pid } from '../../../runtime/index.ts';
 import { prefixOf, registerKey, type RegisterKey } from '../../backends/registers.ts';
 import { isCount, object } from '../../common/shape.ts';
@@ -36,6 +39,7 @@ export function leaseKey(id: LeaseId): RegisterKey {
 export const LEASE_MS_DEFAULT = 5000;
 export const LEASE_MS_MIN = 250;
 
+/** The times of a lease, which all follow from the option `leaseMs`. */
 export interface LeaseTimes {
   /** T: other nodes expire a lease that has not changed for this long. */
   readonly leaseMs: number;

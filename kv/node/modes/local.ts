@@ -49,7 +49,10 @@ function assertLocalOptions(options: QuorateOptions): void {
     throw invalidArgument('startQuorate', 'listen.host', 'a loopback address in local mode', listen.host);
 }
 
-/** Variables that a platform sets in its instances, and that its tools do not set on a developer's machine. */
+/**
+ * Hosting platforms, where instances usually run on different machines. Each variable is set in the platform's
+ * instances, but not by its tools on a developer's machine.
+ */
 const PLATFORMS: Readonly<Record<string, string>> = {
   K_SERVICE: 'Cloud Run',
   CLOUD_RUN_JOB: 'Cloud Run',

@@ -1,18 +1,19 @@
 /**
- * Watches of one thread that have the same question share the answer. Not the one that is under way when they come,
- * which may be older than what they know: the next one, which the first of them asks for.
+ * Lets the watches of one thread share identical requests. A caller never takes the result of a request that was
+ * already in flight when it arrived, because that result may be older than what the caller knows. It shares the next
+ * request instead.
  */
 import { onAbort } from '../../../runtime/internal.ts';
 import { aborted } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
 
-/** Null: who asked has failed, or ended. */
+/** Null if the caller that made the request has failed or was aborted. */
 type Answer = { readonly value: unknown } | null;
 type Waiting = Set<(answer: Answer) => void>;
 
 const underWay: WeakMap<object, Map<string, Waiting>> = new WeakMap();
 
-/** Rejects with `aborted`, or as its own `ask` does; never for what has happened to another. */
+/** Rejects with `aborted` or with the error of its own `ask`, but never with the error of another caller. */
 export async function askTogether<T>(
   thread: object,
   question: string,

@@ -153,8 +153,8 @@ function write(bucket: string, request: OperationRequest, signal: AbortSignal): 
 }
 
 /**
- * Repeats what can be done twice until it is known to be done. Ends at the latest when the lock is lost, with the
- * outcome `unknown` if that of an earlier attempt was.
+ * Repeats an idempotent write while it fails with `unknown`. Any other error ends the loop, and has the outcome
+ * `unknown` if an earlier attempt may have taken effect.
  */
 export async function untilKnown<T>(write: () => Promise<T>): Promise<T> {
   for (let isFirst = true; ; isFirst = false) {

@@ -32,6 +32,7 @@ export class Journal {
   }
 }
 
+/** A running hash of a run's events. It is cheap enough to be computed in every run. */
 export class Digest {
   #low = 0x811c9dc5;
   #high = 0x1b873593;
