@@ -14,8 +14,8 @@ import type { Outcome } from '../paxos/decide.ts';
 import type { Operation } from '../paxos/operation.ts';
 
 /** The most operations in flight. Background work stays below this limit, to leave capacity for callers. */
-export const AT_ONCE = 256;
-const BYTES_AT_ONCE = 4 * 1024 * 1024;
+export const IN_FLIGHT_MAX = 256;
+const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 const FIRST_READS = 32;
 /** A burst of reads counts as ongoing for this long. */
 const BURST_MS = 1000;
@@ -55,8 +55,8 @@ export class Admission {
   #answeredBytes = 0;
   #burstUntilMs = -Infinity;
   /** The abandoned operations whose messages are still in flight, by round, oldest first. */
-  readonly #givenUp: Map<number, { readonly bytes: number; readonly untilMs: number }> = new Map();
-  #givenUpBytes = 0;
+  readonly #abandoned: Map<number, { readonly bytes: number; readonly untilMs: number }> = new Map();
+  #abandonedBytes = 0;
 
   /** Without a quorum there is no limit, because nothing is sent and every operation is answered at once. */
   constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
@@ -73,7 +73,7 @@ export class Admission {
    * neither does one that `leads` the contenders for its key.
    */
   enter(operation: Operation, nowMs: number, leads = false): boolean {
-    const isAdmitted = leads || operation.isUrgent || (this.#waiting.size === 0 && this.#hasRoom(operation, nowMs));
+    const isAdmitted = leads || operation.isUrgent || (this.#waiting.size === 0 && this.#hasCapacity(operation, nowMs));
     if (isAdmitted) this.#admit(operation);
     else this.#waiting.add(operation);
     return isAdmitted;
@@ -84,7 +84,7 @@ export class Admission {
     this.#running -= 1;
     this.#bytes -= weightOf(operation);
     if (operation.kind === 'read' && this.#reads-- >= FIRST_READS) this.#burstUntilMs = nowMs + BURST_MS;
-    if (outcome.kind === 'no_quorum' || outcome.kind === 'unknown') this.#giveUp(operation, nowMs);
+    if (outcome.kind === 'no_quorum' || outcome.kind === 'unknown') this.#abandon(operation, nowMs);
     if (outcome.kind !== 'ok') return;
     const bytes = valueBytes(outcome.cell);
     this.#meanAnswerBytes += (bytes - this.#meanAnswerBytes) / 8;
@@ -96,32 +96,32 @@ export class Admission {
   }
 
   /** Keeps the capacity reserved. Otherwise a backlog whose operations time out in order would be sent in full. */
-  #giveUp(operation: Operation, nowMs: number): void {
-    this.#waiting.onInVain();
+  #abandon(operation: Operation, nowMs: number): void {
+    this.#waiting.onAbandoned();
     const bytes = Math.max(weightOf(operation), Math.floor(this.#meanAnswerBytes));
     const { round } = operation.ballot;
-    if (bytes < NOTED_BYTES || this.#givenUp.has(round) || !this.#hasQuorum()) return;
-    this.#givenUp.set(round, { bytes, untilMs: nowMs + LOST_MS });
-    this.#givenUpBytes += bytes;
+    if (bytes < NOTED_BYTES || this.#abandoned.has(round) || !this.#hasQuorum()) return;
+    this.#abandoned.set(round, { bytes, untilMs: nowMs + LOST_MS });
+    this.#abandonedBytes += bytes;
   }
 
   /** Called for each reply. Returns true if the reply frees the capacity of an abandoned operation. */
-  onHeard(round: number): boolean {
-    if (this.#givenUpBytes === 0) return false;
-    this.#givenUpBytes -= this.#givenUp.get(round)?.bytes ?? 0;
-    return this.#givenUp.delete(round);
+  onReply(round: number): boolean {
+    if (this.#abandonedBytes === 0) return false;
+    this.#abandonedBytes -= this.#abandoned.get(round)?.bytes ?? 0;
+    return this.#abandoned.delete(round);
   }
 
-  #forgetLost(nowMs: number): void {
-    for (const [round, { untilMs }] of this.#givenUp) {
+  #expireAbandoned(nowMs: number): void {
+    for (const [round, { untilMs }] of this.#abandoned) {
       if (untilMs > nowMs) return;
-      this.onHeard(round);
+      this.onReply(round);
     }
   }
 
   next(nowMs: number): Operation | null {
     const { next } = this.#waiting;
-    if (next === undefined || !this.#hasRoom(next, nowMs)) return null;
+    if (next === undefined || !this.#hasCapacity(next, nowMs)) return null;
     this.#waiting.serve(next);
     this.#admit(next);
     return next;
@@ -132,13 +132,13 @@ export class Admission {
     return this.#waiting.delete(operation);
   }
 
-  #hasRoom({ kind }: Operation, nowMs: number): boolean {
+  #hasCapacity({ kind }: Operation, nowMs: number): boolean {
     const isEarly =
       kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
-    if (this.#givenUpBytes > 0) this.#forgetLost(nowMs);
+    if (this.#abandonedBytes > 0) this.#expireAbandoned(nowMs);
     const bytes =
-      this.#givenUpBytes + Math.max(this.#bytes, this.#running * this.#meanAnswerBytes, this.#answeredBytes);
-    return (this.#running < AT_ONCE && bytes < BYTES_AT_ONCE && !isEarly) || !this.#hasQuorum();
+      this.#abandonedBytes + Math.max(this.#bytes, this.#running * this.#meanAnswerBytes, this.#answeredBytes);
+    return (this.#running < IN_FLIGHT_MAX && bytes < IN_FLIGHT_BYTES_MAX && !isEarly) || !this.#hasQuorum();
   }
 
   #admit(operation: Operation): void {
@@ -149,9 +149,9 @@ export class Admission {
   }
 }
 
-const NEWEST_FOR_EACH = 7;
+const NEWEST_PER_ABANDONED = 7;
 /** This limit restores FIFO order soon after an overload has ended. */
-const IN_VAIN_MAX = 64;
+const ABANDONED_MAX = 64;
 
 type Item = Pick<Operation, 'kind' | 'key'>;
 
@@ -195,7 +195,7 @@ class Stack<T extends Item> {
 export class Backlog<T extends Item> extends Line<T> {
   /** Null until the newest is asked for. */
   #stack: Stack<T> | null = null;
-  #inVain = 0;
+  #abandonedCount = 0;
   #turnsOfNewest = 0;
 
   override add(item: T): this {
@@ -204,15 +204,15 @@ export class Backlog<T extends Item> extends Line<T> {
   }
 
   override delete(item: T): boolean {
-    const wasThere = super.delete(item);
+    const wasWaiting = super.delete(item);
     if (this.#stack !== null && this.#stack.count > 2 * this.size) this.#stack = null;
-    if (this.size === 0) this.#inVain = this.#turnsOfNewest = 0;
-    return wasThere;
+    if (this.size === 0) this.#abandonedCount = this.#turnsOfNewest = 0;
+    return wasWaiting;
   }
 
   /** Called when an operation was abandoned after it had started. */
-  onInVain(): void {
-    if (this.size > 0 && this.#inVain < IN_VAIN_MAX) this.#inVain += 1;
+  onAbandoned(): void {
+    if (this.size > 0 && this.#abandonedCount < ABANDONED_MAX) this.#abandonedCount += 1;
   }
 
   /** The item to serve next. */
@@ -223,9 +223,9 @@ export class Backlog<T extends Item> extends Line<T> {
   /** Removes the item that `next` returned. */
   serve(item: T): void {
     if (this.#turnsOfNewest > 0) this.#turnsOfNewest -= 1;
-    else if (this.#inVain > 0) {
-      this.#inVain -= 1;
-      this.#turnsOfNewest = NEWEST_FOR_EACH;
+    else if (this.#abandonedCount > 0) {
+      this.#abandonedCount -= 1;
+      this.#turnsOfNewest = NEWEST_PER_ABANDONED;
     }
     this.delete(item);
   }

@@ -17,7 +17,7 @@ import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type Newest } from './disputes.ts';
 import { isExternal, streamPages } from './external.ts';
 import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
-import { ProposerServer, readiness } from './proposer/proposer-server.ts';
+import { ProposerServer, askReadiness } from './proposer/proposer-server.ts';
 import type { Selector } from '../common/selector.ts';
 
 const VOTES_MS = 10_000;
@@ -83,18 +83,18 @@ export async function* streamCells(
   selector: Selector | null,
   asker: Asker,
 ): AsyncGenerator<Cells | null> {
-  const state = await despiteStalls(at, bucket, asker, () => readiness(at, bucket), Boolean);
+  const state = await despiteStalls(at, bucket, asker, () => askReadiness(at, bucket), Boolean);
   if (state === null) return yield null;
   if (isExternal(at)) return yield* streamPages(at, bucket, selector);
   for (let from = 0; from < SHARDS;) {
-    const look = (): Promise<Asked | null> =>
+    const request = (): Promise<Asked | null> =>
       despiteStalls(at, bucket, asker, () => askMembers(at, bucket, selector, from), isByQuorum);
     const askPart = (isAgain: boolean): Promise<Told | null> =>
       askQuorum(
         at,
         isAgain,
         () => state.awaitsQuorum && asker.signal?.aborted !== true,
-        () => lookInTurn(at, `members of ${bucket}`, look, asker.onWait, isByQuorum),
+        () => limitListings(at, `members of ${bucket}`, request, asker.onWait, isByQuorum),
       );
     const told = await askPart(false);
     if (told === null) return yield null;
@@ -109,13 +109,13 @@ async function despiteStalls<T>(
   { env }: Scheduler,
   bucket: string,
   { signal, onWait, stallsMsMax = STALLS_MS_MAX }: Asker,
-  look: () => Promise<T | null>,
+  request: () => Promise<T | null>,
   isAnswer: (seen: T | null) => boolean,
 ): Promise<T | null> {
   const untilMs = env.now() + stallsMsMax;
   while (signal?.aborted !== true) {
     const sinceMs = env.now();
-    const seen = await look();
+    const seen = await request();
     if (isAnswer(seen) || env.now() - sinceMs < STALLED_MS) return seen;
     onWait?.();
     if (sinceMs >= untilMs)
@@ -250,46 +250,46 @@ function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough
 }
 
 /** The most concurrent requests per queue. It is high because a member scans its table once for concurrent requests. */
-export const LOOKS_AT_ONCE = 256;
+export const CONCURRENT_LISTINGS_MAX = 256;
 
-interface Line {
+interface ListingQueue {
   count: number;
   /** The number of requests that were answered. */
   served: number;
   readonly waiting: Fifo<() => void>;
 }
 
-const linesOf: WeakMap<Scheduler, Map<string, Line>> = new WeakMap();
+const listingQueues: WeakMap<Scheduler, Map<string, ListingQueue>> = new WeakMap();
 
 /**
  * Limits the concurrent listing requests of a thread, with one queue per `name`. Members drop requests that have waited
  * too long, so most of a burst of thousands would find no quorum. A request that gets no answer while others do is
  * retried.
  */
-export async function lookInTurn<T>(
+export async function limitListings<T>(
   at: Scheduler,
   name: string,
-  look: () => Promise<T>,
+  request: () => Promise<T>,
   onWait?: () => void,
   isAnswer: (seen: T) => boolean = (seen) => seen !== null,
 ): Promise<T> {
-  const lines = linesOf.get(at) ?? new Map<string, Line>();
-  const line = lines.get(name) ?? { count: 0, served: 0, waiting: new Fifo() };
-  linesOf.set(at, lines.set(name, line));
-  if (++line.count > LOOKS_AT_ONCE) {
+  const queues = listingQueues.get(at) ?? new Map<string, ListingQueue>();
+  const queue = queues.get(name) ?? { count: 0, served: 0, waiting: new Fifo() };
+  listingQueues.set(at, queues.set(name, queue));
+  if (++queue.count > CONCURRENT_LISTINGS_MAX) {
     onWait?.();
-    await new Promise<void>((resolve) => line.waiting.push(resolve));
+    await new Promise<void>((resolve) => queue.waiting.push(resolve));
   }
   try {
     for (;;) {
-      const { served } = line;
-      const seen = await look();
-      if (isAnswer(seen)) line.served += 1;
-      if (isAnswer(seen) || line.served === served) return seen;
+      const { served } = queue;
+      const seen = await request();
+      if (isAnswer(seen)) queue.served += 1;
+      if (isAnswer(seen) || queue.served === served) return seen;
       onWait?.();
     }
   } finally {
-    if (--line.count >= LOOKS_AT_ONCE) line.waiting.shift()?.();
-    else if (line.count === 0) lines.delete(name);
+    if (--queue.count >= CONCURRENT_LISTINGS_MAX) queue.waiting.shift()?.();
+    else if (queue.count === 0) queues.delete(name);
   }
 }

@@ -103,18 +103,18 @@ export function takePart<K extends keyof Parts>(
  * The buckets that run on this thread. Callers on the same thread reach the proposer with a function call instead of a
  * message. The table is per scheduler because several nodes can share a thread.
  */
-const here: WeakMap<Scheduler, Map<string, BucketContext>> = new WeakMap();
+const localBuckets: WeakMap<Scheduler, Map<string, BucketContext>> = new WeakMap();
 
-export function keepLocal(at: Scheduler, shared: BucketContext): void {
-  let buckets = here.get(at);
-  if (buckets === undefined) here.set(at, (buckets = new Map()));
+export function registerLocalBucket(at: Scheduler, shared: BucketContext): void {
+  let buckets = localBuckets.get(at);
+  if (buckets === undefined) localBuckets.set(at, (buckets = new Map()));
   buckets.set(shared.bucket, shared);
 }
 
-export function dropLocal(at: Scheduler, shared: BucketContext): void {
-  if (localBucket(at, shared.bucket) === shared) here.get(at)?.delete(shared.bucket);
+export function unregisterLocalBucket(at: Scheduler, shared: BucketContext): void {
+  if (localBucket(at, shared.bucket) === shared) localBuckets.get(at)?.delete(shared.bucket);
 }
 
 export function localBucket(at: Scheduler, bucket: string): BucketContext | undefined {
-  return here.get(at)?.get(bucket);
+  return localBuckets.get(at)?.get(bucket);
 }

@@ -48,7 +48,7 @@ export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): vo
 export const START_WATCH: Atom = nameAtom('$start');
 
 /** Reports to node/start-watch.ts that the start has reached a step that waits for `what`. It has no effect later. */
-export function tellStep(at: Scheduler, what: string): void {
+export function reportStartStep(at: Scheduler, what: string): void {
   const watch = at.whereis(START_WATCH);
   if (watch !== undefined) at.send(nobodyOf(at), watch, what);
 }

@@ -70,12 +70,12 @@ const listeners: WeakMap<Scheduler, Self> = new WeakMap();
  * Calls a listener of the application synchronously, on behalf of a process that this thread keeps for that purpose. A
  * listener that ends its calling process thus cannot end a process of the store.
  */
-export function asListener(tell: () => void): void {
+export function asListener(listener: () => void): void {
   const self = currentSelf();
-  if (self === undefined || !innerOf(self).alive) return tell();
+  if (self === undefined || !innerOf(self).alive) return listener();
   const { scheduler } = innerOf(self);
   const kept = listeners.get(scheduler);
-  runAs(kept !== undefined && innerOf(kept).alive ? kept : startListener(scheduler), tell);
+  runAs(kept !== undefined && innerOf(kept).alive ? kept : startListener(scheduler), listener);
 }
 
 function startListener(scheduler: Scheduler): Self {

@@ -47,10 +47,10 @@ export function pause(env: Env, ms: number, signal?: AbortSignal): Promise<void>
  * Applies backpressure to a sender. Waits for the next turn of the event loop, and then resolves to true when the
  * connection has drained. Resolves to false after `timeoutMs`, because other senders may keep the connection full.
  */
-export async function awaitRoom(env: Env, restMs: number, drained: () => Promise<void>): Promise<boolean> {
+export async function awaitDrain(env: Env, timeoutMs: number, drained: () => Promise<void>): Promise<boolean> {
   await afterTurn(env);
   return new Promise((resolve) => {
-    const timer = env.setTimer(restMs, () => resolve(false), true);
+    const timer = env.setTimer(timeoutMs, () => resolve(false), true);
     void drained().then(() => {
       timer.cancel();
       resolve(true);

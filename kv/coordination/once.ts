@@ -11,7 +11,7 @@ import {
 import { KEEP, registerKey, type RegisterKey, type Versioned } from '../backends/registers.ts';
 import { aborted } from '../errors.ts';
 import { encodeValue } from '../key.ts';
-import { Turn } from '../common/key-turns.ts';
+import { KeyTurn } from '../common/key-queue.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
 import { assertValidOptions } from '../common/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';
@@ -61,7 +61,7 @@ export async function once<T>(
   const timer = timeoutMs === Infinity ? null : at.env.setTimer(timeoutMs, () => waiting.abort());
   const finished = new AbortController();
   // Only one caller per thread requests the lock. In the lock's queue, they would get the result one after another.
-  const turn = new Turn(at, '$once', key);
+  const turn = new KeyTurn(at, '$once', key);
   let hasStarted = false;
   let result = null as { readonly value: T } | null;
   const runIfAbsent = async (holds: readonly Hold[] | null): Promise<T> => {

@@ -26,7 +26,7 @@ import {
 } from '../../supervisors/index.ts';
 import type { StateError } from '../errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
-import { CLUSTER, tellStep, tellTrouble } from '../common/cast.ts';
+import { CLUSTER, reportStartStep, tellTrouble } from '../common/cast.ts';
 import { randomId } from '../common/random-id.ts';
 import type { Shape } from '../common/shape.ts';
 import { StoreServer } from '../common/store-server.ts';
@@ -106,7 +106,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     const { scheduler } = innerOf(self);
     const env = (this.#env = scheduler.env);
     const dataDir = options.dataDir === undefined ? defaultDataDir(self.node) : options.dataDir;
-    const onProgress = (): void => tellStep(scheduler, `the data directory ${dataDir}`);
+    const onProgress = (): void => reportStartStep(scheduler, `the data directory ${dataDir}`);
     onProgress();
     if (!self.signal.aborted) onAbort(self.signal, () => this.#transfer?.cancel());
     const { isLocal } = options;

@@ -34,7 +34,7 @@ import { asOperation, runHere, runRequest } from '../bucket/operations/run-reque
 import { refuseNoNode } from '../common/scheduler.ts';
 import { pause } from '../common/waiting.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { Turn } from '../common/key-turns.ts';
+import { KeyTurn } from '../common/key-queue.ts';
 
 export type QueryFunction<T, R> = (value: T | null) => R;
 
@@ -156,7 +156,7 @@ async function changeBySwaps(
   const leftMs = (): number => timeLeft(at, bucket, deadline);
   let cell = cells.get(at, bucket, key);
   let isPresent = false;
-  const turn = new Turn(at, bucket, key);
+  const turn = new KeyTurn(at, bucket, key);
   try {
     for (let swaps = 0; ;) {
       if (cell === undefined) {
@@ -208,7 +208,7 @@ async function swapOrWait(
   bucket: string,
   request: OperationRequest,
   options: RegisterOptions,
-  turn: Turn,
+  turn: KeyTurn,
 ): Promise<Done> {
   const deadline = env.now() + request.timeoutMs;
   try {

@@ -20,7 +20,7 @@ import { runRequest } from '../bucket/operations/run-request.ts';
 import { presentScheduler, refuseNoNode } from '../common/scheduler.ts';
 import { isCount, listOf, object, optional, type Shape } from '../common/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { Turn } from '../common/key-turns.ts';
+import { KeyTurn } from '../common/key-queue.ts';
 
 export interface Version<T = unknown> {
   readonly ver: number;
@@ -190,7 +190,7 @@ class VersionsOf {
    */
   async announce(ver: number | null): Promise<Head> {
     const at = runningScheduler() ?? (await refuseNoNode());
-    const turn = new Turn(at, this.#bucket, this.#keyOf(NONE));
+    const turn = new KeyTurn(at, this.#bucket, this.#keyOf(NONE));
     if (!turn.take() && !(await turn.wait(this.#leftMs, this.#options.signal)))
       throw missedTurn(this.#bucket, this.#options);
     at.env.yieldTurn(() => turn.pass());

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, once, Paxtor, StoreError } from '../../kv/index.ts';
-import { untilKnown } from '../../kv/tools/backup/restore.ts';
+import { retryWhileUnknown } from '../../kv/tools/backup/restore.ts';
 import { keepLooking } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/tools/testing/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
@@ -135,7 +135,7 @@ test('once waits on when the lock is lost before its work has begun', async () =
 test('a write that may take effect is not said to be undone when its repetition is refused', () => {
   const errors = [new StoreError('unknown', 'unknown', ''), new StoreError('timeout', 'not-applied', '')];
   return assert.rejects(
-    untilKnown(() => Promise.reject(errors.shift() as Error)),
+    retryWhileUnknown(() => Promise.reject(errors.shift() as Error)),
     { code: 'timeout', outcome: 'unknown' },
   );
 });

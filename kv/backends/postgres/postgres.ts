@@ -4,7 +4,7 @@ import { plainText } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { accepted, decodeValue, encodeValue, LARGE_BYTES } from '../../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../bucket/operations/kv-options.ts';
-import { Turn } from '../../common/key-turns.ts';
+import { KeyTurn } from '../../common/key-queue.ts';
 import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
 import { postgresError, postgresStoreError } from './error-messages.ts';
 import {
@@ -66,7 +66,7 @@ export class PostgresBackend implements Backend {
 
   async change(key: RegisterKey, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
     const limits = this.#limitsOf(options);
-    const turn = new Turn(this, '', key);
+    const turn = new KeyTurn(this, '', key);
     if (!turn.take() && !(await turn.wait(limits.deadlineMs - this.env.now(), undefined)))
       throw postgresStoreError('postgres_unavailable', 'not-applied', {
         why: this.outage ?? 'Many changes of this key are waiting.',

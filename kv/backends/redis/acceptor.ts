@@ -47,7 +47,7 @@ export class RedisAcceptor {
   }
 }
 
-interface Position {
+interface ScanPosition {
   readonly epoch: number;
   /** The ids of the members that were scanned completely. */
   readonly scanned: readonly string[];
@@ -67,8 +67,8 @@ export async function scanQuorum(
   prefix: Key,
   from: string,
 ): Promise<{ readonly keys: readonly Key[]; readonly cursor: string | null }> {
-  const given = from === '' ? null : (JSON.parse(from) as Position);
-  const position: Position = given?.epoch === epoch ? given : { epoch, scanned: [] };
+  const given = from === '' ? null : (JSON.parse(from) as ScanPosition);
+  const position: ScanPosition = given?.epoch === epoch ? given : { epoch, scanned: [] };
   const remaining = voters.filter(({ id }) => !position.scanned.includes(id));
   const acceptor = remaining.find(({ id }) => id === position.id) ?? (remaining[0] as RedisAcceptor);
   const [cursor, keys] = await acceptor.scanPage(prefix, position.cursor ?? '');

@@ -170,13 +170,13 @@ function decodeStatus([run = '', claim = '', id = '', synced, config, trusted, p
 }
 
 /** Without these settings, a server could lose a write that it has acknowledged. */
-const CONFIG = {
+const REQUIRED_CONFIG = {
   appendonly: 'yes',
   appendfsync: 'always',
   'no-appendfsync-on-rewrite': 'no',
   'maxmemory-policy': 'noeviction',
 };
-const INFO = { cluster_enabled: '0', role: 'master' };
+const REQUIRED_INFO = { cluster_enabled: '0', role: 'master' };
 
 /** Rejects with `redis_settings`. */
 async function checkSettings(address: string, send: (command: string[]) => Promise<unknown>): Promise<void> {
@@ -184,8 +184,8 @@ async function checkSettings(address: string, send: (command: string[]) => Promi
     if (received !== expected) throw redisError('redis_unsafe_setting', { address, option, received, expected });
   };
   const info = String(await send(['INFO']));
-  for (const [option, expected] of Object.entries(INFO))
+  for (const [option, expected] of Object.entries(REQUIRED_INFO))
     check(option, expected, new RegExp(`^${option}:(\\S*)`, 'm').exec(info)?.[1]);
-  for (const [option, expected] of Object.entries(CONFIG))
+  for (const [option, expected] of Object.entries(REQUIRED_CONFIG))
     check(option, expected, ((await send(['CONFIG', 'GET', option])) as string[])[1]);
 }

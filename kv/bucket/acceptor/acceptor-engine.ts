@@ -9,7 +9,7 @@ import { reasonOf } from '../../../runtime/internal.ts';
 import { stepAcceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { withdrawObservations } from '../../paxos/lifetimes.ts';
 import type { Ballot, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { Turns } from '../../common/turns.ts';
+import { TimeSlicer } from '../../common/time-slicing.ts';
 import { assertStorable } from '../../storage/storable.ts';
 import type { Storage } from '../../storage/storage.ts';
 import type { StoredAcceptor, Table } from '../../storage/table.ts';
@@ -34,7 +34,7 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #revision: number;
   readonly #closed: AbortController = new AbortController();
   readonly #lifetimes: LifetimeWatch;
-  readonly #turns: Turns;
+  readonly #slicer: TimeSlicer;
   readonly #effects: AcceptorEffect[] = [];
   /** How many of the effects have been carried out. Emptying the list each time would allocate it again each time. */
   #carried = 0;
@@ -56,10 +56,10 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#table = table;
     this.#revision = table.revision;
     this.#seal = sealOf((core.config as Config).cluster, shared.bucket, core.me);
-    this.#turns = new Turns(shared.env, this.#closed.signal, this.#rest);
-    const witness = { core, effects: this.#effects, turns: this.#turns, carryOut: this.#rest };
+    this.#slicer = new TimeSlicer(shared.env, this.#closed.signal, this.#rest);
+    const access = { core, effects: this.#effects, slicer: this.#slicer, carryOut: this.#rest };
     this.upkeep = new Upkeep(shared, storage, core);
-    this.#lifetimes = new LifetimeWatch(shared.env, self, witness, this.upkeep);
+    this.#lifetimes = new LifetimeWatch(shared.env, self, access, this.upkeep);
     withdrawObservations(core);
     this.#watchAll();
     this.#rest();
@@ -204,7 +204,7 @@ export class AcceptorEngine implements LocalAcceptor {
   /** Keys that change meanwhile are watched already. */
   #watchAll(): void {
     const { keys } = this.core;
-    this.#turns.each(keys.keys(), (key) => {
+    this.#slicer.each(keys.keys(), (key) => {
       const cell = keys.peek(key)?.cell;
       if (cell?.bind != null) this.#lifetimes.watch(key, cell.bind, cell.bind);
     });

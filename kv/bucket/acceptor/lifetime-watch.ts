@@ -14,7 +14,7 @@ import {
   type TimerHandle,
 } from '../../../runtime/index.ts';
 import { nameAtom, SteadyMap } from '../../../runtime/internal.ts';
-import type { Turns } from '../../common/turns.ts';
+import type { TimeSlicer } from '../../common/time-slicing.ts';
 import { KeyMap } from '../../key-map.ts';
 import { isName } from '../../key.ts';
 import type { Acceptor, AcceptorEffect } from '../../paxos/acceptor.ts';
@@ -27,11 +27,11 @@ import { BoundKeys } from './bound-keys.ts';
 import { MassEnds, type Eraser } from './mass-ends.ts';
 
 /** The parts of an acceptor that `LifetimeWatch` uses. */
-export interface Witness {
+export interface AcceptorAccess {
   readonly core: Acceptor;
   /** These effects are carried out when the call into the acceptor returns, or at the end of a time slice. */
   readonly effects: AcceptorEffect[];
-  readonly turns: Turns;
+  readonly slicer: TimeSlicer;
   /** Carries out the effects now. Timer callbacks must call it. */
   carryOut(): void;
 }
@@ -97,24 +97,24 @@ interface Spreader {
 export class LifetimeWatch {
   readonly #env: Env;
   readonly #self: Self;
-  readonly #witness: Witness;
+  readonly #acceptor: AcceptorAccess;
   readonly #upkeep: Eraser & Spreader;
   readonly #pids = new Causes<string, Ref>((ref) => this.#self.demonitor(ref));
   readonly #nodes = new Causes<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
   readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
   /** The incarnations of other keys. */
   readonly #others: Map<Key, Causes<string, Ballot>> = new KeyMap();
-  readonly #over: Overdue = new Overdue();
+  readonly #over: OverdueKeys = new OverdueKeys();
   readonly #masses: MassEnds;
   /** System time less elapsed time: the least at which a timer was set. */
   #offsetMs = Infinity;
 
-  constructor(env: Env, self: Self, witness: Witness, upkeep: Eraser & Spreader) {
+  constructor(env: Env, self: Self, acceptor: AcceptorAccess, upkeep: Eraser & Spreader) {
     this.#env = env;
     this.#self = self;
-    this.#witness = witness;
+    this.#acceptor = acceptor;
     this.#upkeep = upkeep;
-    this.#masses = new MassEnds(env, witness.core, upkeep, (key, life) => this.#over.add(key, life));
+    this.#masses = new MassEnds(env, acceptor.core, upkeep, (key, life) => this.#over.add(key, life));
   }
 
   /** Watches what the key is bound to instead of what it was bound to before. */
@@ -151,9 +151,9 @@ export class LifetimeWatch {
 
   /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
   sweep(connected: number): void {
-    const { turns, effects, core } = this.#witness;
+    const { slicer, effects, core } = this.#acceptor;
     const spread = new KeyMap<true>();
-    turns.sweep(this.#over, this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
+    slicer.sweep(this.#over, this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
       if (life === null || this.#upkeep.willErase(key)) return;
       const cell = this.#table.peek(key)?.cell ?? null;
       if (!hasLife(cell, life)) return this.#over.delete(key);
@@ -162,7 +162,7 @@ export class LifetimeWatch {
       const other = cell?.bind?.key?.key;
       if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#upkeep.spread(other);
     });
-    turns.sweep(this.#others, this.#others.keys(), (other) => this.#lookAtOther(other));
+    slicer.sweep(this.#others, this.#others.keys(), (other) => this.#lookAtOther(other));
     this.#followClock();
   }
 
@@ -173,7 +173,7 @@ export class LifetimeWatch {
   }
 
   get #table(): KeyTable {
-    return this.#witness.core.keys as KeyTable;
+    return this.#acceptor.core.keys as KeyTable;
   }
 
   #onEnd<Watch>(causes: Causes<string, Watch>, id: string): void {
@@ -182,12 +182,12 @@ export class LifetimeWatch {
   }
 
   #observeAll(keys: Iterable<[Key, Ballot]>): void {
-    this.#witness.turns.each(keys, ([key, life]) => this.#observe(key, life));
+    this.#acceptor.slicer.each(keys, ([key, life]) => this.#observe(key, life));
   }
 
   /** Unless it has another lifetime by now. */
   #observe(key: Key, life: Ballot): void {
-    const { core, effects } = this.#witness;
+    const { core, effects } = this.#acceptor;
     if (!hasLife(core.keys.get(key)?.cell ?? null, life)) return;
     this.#over.add(key, life);
     observe(core, key, life, effects);
@@ -202,7 +202,7 @@ export class LifetimeWatch {
 
   #lookAtOther(other: Key): void {
     for (const { watch: created } of this.#others.get(other)?.all.values() ?? []) {
-      if (isIncarnationGone(this.#witness.core, other, created)) this.#onOtherGone(other, created);
+      if (isIncarnationGone(this.#acceptor.core, other, created)) this.#onOtherGone(other, created);
     }
   }
 
@@ -239,7 +239,7 @@ export class LifetimeWatch {
   #followClock(): void {
     if (this.#env.systemTime() - this.#env.now() - this.#offsetMs < AHEAD_MS_MAX) return;
     this.#offsetMs = Infinity;
-    this.#witness.turns.each([...this.#times.all], ([atMs, cause]) => {
+    this.#acceptor.slicer.each([...this.#times.all], ([atMs, cause]) => {
       if (cause !== this.#times.all.get(atMs)) return;
       cause.watch.cancel();
       cause.watch = this.#timerFor(atMs, this.#env.systemTime());
@@ -247,13 +247,13 @@ export class LifetimeWatch {
   }
 
   #onTime(atMs: number): void {
-    this.#witness.turns.each(this.#times.take(atMs), ([key, life]) => {
+    this.#acceptor.slicer.each(this.#times.take(atMs), ([key, life]) => {
       const bind = this.#table.peek(key)?.cell?.bind;
       if (bind?.until == null || !sameBallot(bind.life, life)) return;
       if (bind.until > this.#env.systemTime()) this.#watchTime(key, life, bind.until);
       else this.#observe(key, life);
     });
-    this.#witness.carryOut();
+    this.#acceptor.carryOut();
   }
 
   #drop(key: Key, bind: Bind): void {
@@ -271,7 +271,7 @@ export class LifetimeWatch {
 }
 
 /** The most sweeps between two attempts to erase a key. */
-const APART_MAX = 1024;
+const RETRY_SWEEPS_MAX = 1024;
 
 interface Ended {
   readonly life: Ballot;
@@ -285,7 +285,7 @@ interface Ended {
  * lost its connection to a live process. The member whose observation completes the majority makes its own attempt
  * (PROTOCOL.md, 5.2).
  */
-class Overdue {
+class OverdueKeys {
   readonly #keys: Map<Key, Ended> = new KeyMap();
   #sweeps = 0;
   #members = '';
@@ -309,7 +309,7 @@ class Overdue {
     const sweep = (this.#sweeps += 1);
     for (const [key, { life, since }] of this.#keys) {
       const age = sweep - Math.max(since, this.#changedAt);
-      const isDue = age > 0 && ((age & (age - 1)) === 0 || age % APART_MAX === 0);
+      const isDue = age > 0 && ((age & (age - 1)) === 0 || age % RETRY_SWEEPS_MAX === 0);
       yield [key, isDue ? life : null];
     }
   }

@@ -4,7 +4,7 @@
  */
 import { innerOf, Line, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import type { Atom, Self } from '../../../runtime/index.ts';
-import { awaitRoom } from '../../common/waiting.ts';
+import { awaitDrain } from '../../common/waiting.ts';
 import type { RequestBatch } from '../wire.ts';
 
 /** With the node whose requests may go on: the process tells itself. */
@@ -77,6 +77,6 @@ export class Pacer {
     const { env, outside } = innerOf(self).scheduler;
     this.#waiting.set(node, waiting);
     const wake = (): void => void (self.signal.aborted || self.send(self.pid, tuple2(GO_ON, node)));
-    void awaitRoom(env, REST_MS_MAX, () => outside.drained(node)).then(wake);
+    void awaitDrain(env, REST_MS_MAX, () => outside.drained(node)).then(wake);
   }
 }

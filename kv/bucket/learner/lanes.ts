@@ -4,7 +4,7 @@
  */
 import type { Atom, Env } from '../../../runtime/index.ts';
 import { Line } from '../../../runtime/internal.ts';
-import { awaitRoom } from '../../common/waiting.ts';
+import { awaitDrain } from '../../common/waiting.ts';
 
 /** Between two rests: to this node, to another, and into a connection that stays full. */
 const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 15 };
@@ -57,7 +57,7 @@ export class Lanes {
   async #serve(node: Atom | null, lane: Lane, most: number): Promise<void> {
     const drained = async (): Promise<void> => (node === null ? undefined : this.#drained?.(node));
     for (;;) {
-      const hasRoom = await awaitRoom(this.#env, REST_MS_MAX, drained);
+      const hasRoom = await awaitDrain(this.#env, REST_MS_MAX, drained);
       if (hasRoom && lane.line.size === 0) return void this.#lanes.delete(node);
       lane.bytesLeft = hasRoom ? most : Math.min(0, lane.bytesLeft) + BYTES.full;
       sendSome(lane);

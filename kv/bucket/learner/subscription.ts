@@ -5,7 +5,7 @@ import { CallError } from '../../../supervisors/index.ts';
 import { isBucketHere } from '../client.ts';
 import { isLearnedTerm } from './feed-terms.ts';
 import { LearnerServer, type Feeding } from './learner-server.ts';
-import { ProposerServer, readiness } from '../proposer/proposer-server.ts';
+import { ProposerServer, askReadiness } from '../proposer/proposer-server.ts';
 import type { Selector } from '../../common/selector.ts';
 import { noBucket } from '../../errors.ts';
 import { learnerName, proposerName } from '../../common/bucket-names.ts';
@@ -67,7 +67,7 @@ export class Subscription {
     if (this.feeder !== null) this.#self.demonitor(this.feeder.monitor, { flush: true });
     this.feeder = null;
     if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
-    const state = await readiness(this.#at, bucket);
+    const state = await askReadiness(this.#at, bucket);
     if (state === null) return false;
     this.isAlone = false;
     this.feeder = await this.#findFeeder();

@@ -84,7 +84,8 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
       }
     };
     const engine = engineHere(at, bucket);
-    if (engine !== null) engine.run(createOperationOf(request, env, nowMs, (settled) => inTurn(at, settled, settle)));
+    if (engine !== null)
+      engine.run(createOperationOf(request, env, nowMs, (settled) => settleFairly(at, settled, settle)));
     else runElsewhere(at, bucket, request, false, settle);
   });
 }
@@ -235,7 +236,7 @@ function runOn(
     const operation = createOperationOf(request, at.env, at.env.now(), (settled) => {
       isSettled = true;
       unlisten();
-      inTurn(at, settled, resolve);
+      settleFairly(at, settled, resolve);
     });
     const cancel = (): void => {
       if (isSettled) return;
@@ -258,21 +259,21 @@ function noQuorumInTime(bucket: string): StoreError {
 }
 
 /** The results that wait for the next turn of the event loop. Later results queue behind them. */
-const waiting: WeakMap<Scheduler, (readonly [Settle, Settled])[]> = new WeakMap();
+const deferredResults: WeakMap<Scheduler, (readonly [Settle, Settled])[]> = new WeakMap();
 
 /**
  * Delivers a result that may have needed no I/O, so that a caller's loop cannot block the event loop. Each result
  * counts against the scheduler's budget for this turn. `no_quorum` is always deferred, because only I/O can restore a
  * quorum.
  */
-function inTurn(at: Scheduler, settled: Settled, settle: Settle): void {
-  const before = waiting.get(at);
+function settleFairly(at: Scheduler, settled: Settled, settle: Settle): void {
+  const before = deferredResults.get(at);
   if (before !== undefined) return void before.push([settle, settled]);
   if (settled.kind !== 'no_quorum' && at.spendTurn()) return settle(settled);
   const all = [[settle, settled] as const];
-  waiting.set(at, all);
+  deferredResults.set(at, all);
   at.env.yieldTurn(() => {
     for (const [give, answer] of all) give(answer);
-    waiting.delete(at);
+    deferredResults.delete(at);
   });
 }

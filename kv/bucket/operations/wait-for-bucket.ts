@@ -2,7 +2,7 @@
 import type { Atom } from '../../../runtime/index.ts';
 import { hasStopped, runningScheduler } from '../../../runtime/internal.ts';
 import { isBucketHere } from '../client.ts';
-import { readiness } from '../proposer/proposer-server.ts';
+import { askReadiness } from '../proposer/proposer-server.ts';
 import type { OperationRequest } from '../requests.ts';
 import { aborted, stopped, StoreError } from '../../errors.ts';
 import { CLUSTER } from '../../common/cast.ts';
@@ -46,7 +46,7 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   let patienceMs = PROBE_MS;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
     if (signal?.aborted === true) throw aborted('not-applied');
-    const state = await within(readiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
+    const state = await within(askReadiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
     const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(patienceMs, deadline - env.now());
     if (state?.hasCluster === false && at.whereis(CLUSTER) === undefined) return;
     if (state?.isReady === true) {

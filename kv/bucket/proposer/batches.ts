@@ -85,7 +85,7 @@ const HOLD_MS = 100;
  * flight with a lower ballot is refused. Its retry could not tell whether the put had been applied and purged, and
  * would end in `unknown`. The delay gives messages that were sent before the tombstones were accepted time to arrive.
  */
-export class Forgetting {
+export class PurgeDelay {
   readonly #env: Env;
   readonly #send: (messages: readonly Forget[]) => void;
   #fresh: Forget[] = [];

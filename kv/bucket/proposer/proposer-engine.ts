@@ -25,12 +25,12 @@ import {
   stepTime,
 } from '../../paxos/proposer.ts';
 import { sameMember } from '../../paxos/quorum.ts';
-import { Admission, AT_ONCE } from '../admission.ts';
+import { Admission, IN_FLIGHT_MAX } from '../admission.ts';
 import type { LocalProposer, Needs } from '../context.ts';
 import { ENDED, LOST, type Settle, type Settled } from '../requests.ts';
 import { readReplies, type ReplyBatch } from '../wire.ts';
-import { Batches, Forgetting } from './batches.ts';
-import { ChangeQueue, Contenders, isContending, isOutdated, Overtaken, resume } from './contenders.ts';
+import { Batches, PurgeDelay } from './batches.ts';
+import { ChangeQueue, Contenders, isContending, isOutdated, OvertakenPuts, resume } from './contention.ts';
 import { OperationCounts } from './operation-counts.ts';
 import { hurryRefused, Patience, quietMs } from './patience.ts';
 
@@ -77,17 +77,17 @@ export class ProposerEngine implements LocalProposer {
   #lookAtMs = 0;
   #isClosed = false;
   view: BucketView | null = null;
-  readonly #forgetting: Forgetting;
-  readonly #overtaken: Overtaken;
+  readonly #forgetting: PurgeDelay;
+  readonly #overtaken: OvertakenPuts;
 
   constructor(shared: Shared, self: Self, sendElsewhere: SendRequest | null = null) {
     this.#sendElsewhere = sendElsewhere;
     this.#shared = shared;
     this.#self = self;
     const { env } = shared;
-    this.#forgetting = new Forgetting(env, (messages) => this.#forget(messages));
+    this.#forgetting = new PurgeDelay(env, (messages) => this.#forget(messages));
     this.core = createProposer(Math.max(1, Math.floor(env.random() * 2 ** 53)), this.#patience.limits);
-    this.#overtaken = new Overtaken(shared, this.core);
+    this.#overtaken = new OvertakenPuts(shared, this.core);
   }
 
   run(operation: Operation): void {
@@ -125,7 +125,7 @@ export class ProposerEngine implements LocalProposer {
 
   readonly #onLate = (round: number): void => {
     this.#patience.onHeard(round);
-    if (this.#admission.onHeard(round)) this.#armTick(0);
+    if (this.#admission.onReply(round)) this.#armTick(0);
   };
 
   heard(reply: RegisterReply): void {
@@ -367,7 +367,7 @@ export class ProposerEngine implements LocalProposer {
     this.#tick = null;
     if (this.#isClosed) return;
     // a Map that has grown old keeps all that passes through it from being collected early
-    if (this.core.running.size <= AT_ONCE) this.core.running = new Map(this.core.running);
+    if (this.core.running.size <= IN_FLIGHT_MAX) this.core.running = new Map(this.core.running);
     hurryRefused(this.core, this.#look());
     stepTime(this.core, this.#nowMs, this.#effects);
     if (this.#nowMs >= this.#lookAtMs) this.#cancelLate();

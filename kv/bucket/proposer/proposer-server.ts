@@ -18,7 +18,7 @@ import { takeOrDrop } from '../../common/cast.ts';
 import { union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { Attachment } from '../attach.ts';
-import { dropLocal, keepLocal, takePart, type BucketContext } from '../context.ts';
+import { unregisterLocalBucket, registerLocalBucket, takePart, type BucketContext } from '../context.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { readReplyTerm } from '../wire.ts';
 import { ClientService } from './client-service.ts';
@@ -67,9 +67,9 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
     this.#clients = new ClientService(this.#engine, self, shared.env);
     takePart(shared, 'proposer', this.#engine, self.signal);
     const { scheduler } = innerOf(self);
-    keepLocal(scheduler, shared);
+    registerLocalBucket(scheduler, shared);
     self.signal.addEventListener('abort', () => {
-      if (shared.proposer === null) dropLocal(scheduler, shared);
+      if (shared.proposer === null) unregisterLocalBucket(scheduler, shared);
       this.#engine.close();
     });
     return Next.ok(null);
@@ -125,7 +125,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
 }
 
 /** Asks the proposer on this node whether its bucket is ready. Resolves to null if the proposer does not answer. */
-export function readiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
+export function askReadiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
   const proposer = nameAtom(proposerName(bucket));
   return tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));
 }

@@ -45,7 +45,7 @@ import { Subscribers } from '../../membership/subscribers.ts';
 import { proposerName } from '../../common/bucket-names.ts';
 import { randomId } from '../../common/random-id.ts';
 import type { Shape } from '../../common/shape.ts';
-import { tellStep } from '../../common/cast.ts';
+import { reportStartStep } from '../../common/cast.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { externalError } from './error-messages.ts';
 import { ExternalProposerServer } from './proposer-server.ts';
@@ -98,7 +98,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     this.#args = args;
     this.#subscribers = new Subscribers(self);
     this.#logLimit = new LogLimit(() => at.env.now());
-    tellStep(at, args.external.backend.kind);
+    reportStartStep(at, args.external.backend.kind);
     try {
       const backend = (this.#backend = await this.#open());
       if (self.signal.aborted) backend.close();

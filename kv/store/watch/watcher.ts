@@ -9,7 +9,7 @@
 import { refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { hasCode, type Self } from '../../../runtime/index.ts';
 import { isBucketHere } from '../../bucket/client.ts';
-import { collectCells, isUnchanged, lookInTurn } from '../../bucket/collect-keys.ts';
+import { collectCells, isUnchanged, limitListings } from '../../bucket/collect-keys.ts';
 import { isLearnedTerm, readLearned, takenTerm } from '../../bucket/learner/feed-terms.ts';
 import type { GapReason } from '../../bucket/learner/learner.ts';
 import { selectsOf } from '../../common/selector.ts';
@@ -24,8 +24,8 @@ import { pause } from '../../common/waiting.ts';
 import { tellTrouble } from '../../common/cast.ts';
 import type { EventQueue } from './event-queue.ts';
 import { Subscription, type WatchPlan } from '../../bucket/learner/subscription.ts';
-import { awaitSlice } from '../../common/turns.ts';
-import { askTogether } from './together.ts';
+import { awaitSlice } from '../../common/time-slicing.ts';
+import { shareRequest } from './shared-requests.ts';
 import { Tracks, type Told } from './tracks.ts';
 
 /** How late a change is told whose hint was lost, at most, while there is a quorum. */
@@ -224,7 +224,7 @@ export class Watcher {
 
   #together<T>(what: 'value' | 'keys', of: Key, ask: () => Promise<T>): Promise<T> {
     const { bucket } = this.#plan;
-    return askTogether(this.#at, `${what} ${bucket.length} ${bucket}${of}`, this.#self.signal, ask);
+    return shareRequest(this.#at, `${what} ${bucket.length} ${bucket}${of}`, this.#self.signal, ask);
   }
 
   /** The keys of the prefix at which something is to be seen. */
@@ -233,7 +233,7 @@ export class Watcher {
     for (;;) {
       // a line before that for each part, so that other listings have only so many watches before them
       const cells = await this.#together('keys', prefix, () =>
-        lookInTurn(this.#at, `watches of ${bucket}`, () =>
+        limitListings(this.#at, `watches of ${bucket}`, () =>
           collectCells(this.#at, bucket, selector, { signal: this.#self.signal, stallsMsMax: Infinity }),
         ),
       );

@@ -149,14 +149,14 @@ function requestFor({ key, value, until, parent }: BackupEntry, parentCell: Cell
 }
 
 function write(bucket: string, request: OperationRequest, signal: AbortSignal): Promise<Done> {
-  return untilKnown(() => runRequest(bucket, request, retrying(signal), asOutcome));
+  return retryWhileUnknown(() => runRequest(bucket, request, retrying(signal), asOutcome));
 }
 
 /**
  * Repeats an idempotent write while it fails with `unknown`. Any other error ends the loop, and has the outcome
  * `unknown` if an earlier attempt may have taken effect.
  */
-export async function untilKnown<T>(write: () => Promise<T>): Promise<T> {
+export async function retryWhileUnknown<T>(write: () => Promise<T>): Promise<T> {
   for (let isFirst = true; ; isFirst = false) {
     try {
       return await write();

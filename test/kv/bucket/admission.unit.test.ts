@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Admission, AT_ONCE } from '../../../kv/bucket/admission.ts';
+import { Admission, IN_FLIGHT_MAX } from '../../../kv/bucket/admission.ts';
 import { createOperationOf, type LocalRequest } from '../../../kv/bucket/requests.ts';
 import { readChange } from '../../../kv/paxos/change.ts';
 import { realEnv } from '../../../runtime/env.ts';
@@ -13,7 +13,7 @@ test('an urgent read or change begins at once, while other operations wait in th
   };
   const get = { kind: 'get', key: 'k', timeoutMs: 1000 } as const;
   const change = { ...get, kind: 'change', change: readChange } as const;
-  for (let i = 0; i < AT_ONCE; i++) assert.ok(enter(change));
+  for (let i = 0; i < IN_FLIGHT_MAX; i++) assert.ok(enter(change));
   assert.deepEqual([enter(get), enter(change)], [false, false]);
   assert.deepEqual([enter({ ...get, isUrgent: true }), enter({ ...change, isUrgent: true })], [true, true]);
 });

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, PaxosKV, type Quorate } from '../../../kv/index.ts';
-import { Forgetting } from '../../../kv/bucket/proposer/batches.ts';
+import { PurgeDelay } from '../../../kv/bucket/proposer/batches.ts';
 import { localBucket } from '../../../kv/bucket/context.ts';
 import type { Acceptor } from '../../../kv/paxos/acceptor.ts';
 import { compareBallots, ZERO } from '../../../kv/paxos/ballot.ts';
@@ -135,7 +135,7 @@ test('puts of new keys are never left in doubt by what is forgotten at the same 
 test('what is to be forgotten is held back for a tenth of a second at least', async () => {
   const env = new VirtualEnv();
   const sent: number[] = [];
-  const forgetting = new Forgetting(env, (messages) => {
+  const forgetting = new PurgeDelay(env, (messages) => {
     for (const { ballot: b } of messages) sent.push(b.round, env.now());
   });
   const add = (r: number): void => {

@@ -1,6 +1,6 @@
 /** Three nodes in one thread, for all tests of a file. */
 import { after, before } from 'node:test';
-import { dropLocal, keepLocal, localBucket } from '../../../kv/bucket/context.ts';
+import { unregisterLocalBucket, registerLocalBucket, localBucket } from '../../../kv/bucket/context.ts';
 import type { Quorate, QuorateOptions } from '../../../kv/index.ts';
 import type { Self } from '../../../runtime/index.ts';
 import { InsideCluster } from './cluster-inside.ts';
@@ -26,11 +26,11 @@ export class ThreeNodes extends InsideCluster {
       const bucket = localBucket(scheduler, 'PaxosKV');
       return bucket === undefined ? [] : [[scheduler, bucket] as const]; // its proposer was killed just now
     });
-    for (const bucket of hidden) dropLocal(...bucket);
+    for (const bucket of hidden) unregisterLocalBucket(...bucket);
     try {
       return await fn();
     } finally {
-      for (const bucket of hidden) keepLocal(...bucket);
+      for (const bucket of hidden) registerLocalBucket(...bucket);
     }
   };
 

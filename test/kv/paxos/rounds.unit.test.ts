@@ -1,7 +1,7 @@
 /** Whole operations on the step functions: the textbook duels, repair, and what each operation costs. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { Overtaken } from '../../../kv/bucket/proposer/contenders.ts';
+import { OvertakenPuts } from '../../../kv/bucket/proposer/contention.ts';
 import { createChange, createCollect, createErase, createPut, createRead } from '../../../kv/paxos/operation.ts';
 import { TOMBSTONE, type Change } from '../../../kv/paxos/change.ts';
 import { observe } from '../../../kv/paxos/lifetimes.ts';
@@ -114,7 +114,7 @@ describe('the tutorial cases', () => {
     cluster.drop(to(0, 1, 2));
     cluster.finish(2, createChange('k', add));
     const proposer = cluster.proposers[0] as Proposer;
-    const overtaken = new Overtaken({ acceptor: { core: cluster.acceptors[0] } } as Needs<'acceptor'>, proposer);
+    const overtaken = new OvertakenPuts({ acceptor: { core: cluster.acceptors[0] } } as Needs<'acceptor'>, proposer);
     for (const place of [1, 2]) stepConnected(proposer, place, false, 0, []);
     overtaken.add(x);
     assert.equal(overtaken.take('k'), null);

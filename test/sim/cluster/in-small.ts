@@ -41,6 +41,10 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
     to: 'export async function openPostgres(url, host) { return new PostgresBackend(host.env.connectPostgres, host);',
   },
   // one step a turn, and the next turn when a message could have come
-  { module: 'kv/common/turns', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
-  { module: 'kv/common/turns', from: 'this.#env.yieldTurn(', to: '((work) => this.#env.setTimer(1, work, true))(' },
+  { module: 'kv/common/time-slicing', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
+  {
+    module: 'kv/common/time-slicing',
+    from: 'this.#env.yieldTurn(',
+    to: '((work) => this.#env.setTimer(1, work, true))(',
+  },
 ];

@@ -14,7 +14,7 @@ import { presentScheduler } from '../../../../kv/common/scheduler.ts';
 import { NOTHING_HELD } from '../../../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
-import { LOOKS_AT_ONCE } from '../../../../kv/bucket/collect-keys.ts';
+import { CONCURRENT_LISTINGS_MAX } from '../../../../kv/bucket/collect-keys.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
 import { assertLinearFar } from '../../../supervisors/linear.ts';
@@ -248,7 +248,7 @@ test('however many watches begin, a member has only so many of their questions a
   simulate({ nodes: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       // watches of one prefix would share their question
-      const prefixes = Array.from({ length: 2 * LOOKS_AT_ONCE }, (_, i) => `${i}/`);
+      const prefixes = Array.from({ length: 2 * CONCURRENT_LISTINGS_MAX }, (_, i) => `${i}/`);
       await Promise.all(prefixes.map((key) => PaxosKV.put(key, 1)));
       const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
       let [open, most] = [0, 0];
@@ -258,7 +258,7 @@ test('however many watches begin, a member has only so many of their questions a
         return call(...args).finally(() => open--);
       });
       await Promise.all(prefixes.map((prefix) => PaxosKV.watch({ prefix }).next()));
-      assert.equal(most, LOOKS_AT_ONCE);
+      assert.equal(most, CONCURRENT_LISTINGS_MAX);
     }),
   ));
 
@@ -273,7 +273,7 @@ test('of more lists than a member answers in time none is empty, and those that 
         return call(...args).finally(() => open--);
       });
       const list = (): Promise<unknown> => PaxosKV.keys().then(String, (error: NodeJS.ErrnoException) => error.code);
-      const lists = await Promise.all(Array.from({ length: 8 * LOOKS_AT_ONCE }, list));
+      const lists = await Promise.all(Array.from({ length: 8 * CONCURRENT_LISTINGS_MAX }, list));
       assert.deepEqual(new Set(lists), new Set(['key', 'timeout']));
       assert.equal(await list(), 'key');
     }),

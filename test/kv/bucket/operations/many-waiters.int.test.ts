@@ -1,9 +1,9 @@
 /** Many who wait for one thing, and give up. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ChangeQueue } from '../../../../kv/bucket/proposer/contenders.ts';
+import { ChangeQueue } from '../../../../kv/bucket/proposer/contention.ts';
 import { cron, Paxtor, type StoreError } from '../../../../kv/index.ts';
-import { Turn } from '../../../../kv/common/key-turns.ts';
+import { KeyTurn } from '../../../../kv/common/key-queue.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
@@ -26,11 +26,11 @@ test('changes of one key leave its line in linear time, and the others keep thei
 test('so do swaps of one key get their turns', () =>
   assertLinearFar(20_000, async (count) => {
     const at = { env: realEnv } as Scheduler;
-    const turns = Array.from({ length: count }, () => new Turn(at, 'bucket', 'hot'));
+    const turns = Array.from({ length: count }, () => new KeyTurn(at, 'bucket', 'hot'));
     const waits = turns.map(async (turn) => turn.take() || turn.wait(Infinity, undefined));
     for (const turn of turns) turn.pass();
     await Promise.all(waits);
-    assert.ok(new Turn(at, 'bucket', 'hot').take());
+    assert.ok(new KeyTurn(at, 'bucket', 'hot').take());
   }));
 
 test('a process keeps its place in the queue of a lock as long as one of its calls waits', () =>

@@ -1,7 +1,7 @@
 /** When more is asked than can be done, what can be done is. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Admission, AT_ONCE, Backlog, sized } from '../../../../kv/bucket/admission.ts';
+import { Admission, IN_FLIGHT_MAX, Backlog, sized } from '../../../../kv/bucket/admission.ts';
 import { PaxosKV } from '../../../../kv/index.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
@@ -27,7 +27,7 @@ for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: P
         let isPatientServed = false;
         for (let step = 0; step < 64; step++) {
           const options = optionsOf();
-          for (let i = 0; i < AT_ONCE / 2; i++)
+          for (let i = 0; i < IN_FLIGHT_MAX / 2; i++)
             puts.push(PaxosKV.put(puts.length, 1, options).catch(() => ({ ok: false })));
           if (step === 32) void PaxosKV.put('patient', 1).then(({ ok }) => (isPatientServed = ok));
           await pass(ROUND_TRIP_MS / 4);
@@ -46,7 +46,7 @@ function served(count: number, isInVain: (turn: number) => boolean, keys: number
   const order: number[] = [];
   for (let { next } = backlog; next !== undefined; { next } = backlog) {
     backlog.serve(next);
-    if (isInVain(order.push(next.number))) backlog.onInVain();
+    if (isInVain(order.push(next.number))) backlog.onAbandoned();
   }
   return order;
 }
@@ -78,7 +78,7 @@ test('a large one that was given up has its room until its reply comes, or count
   const admission = new Admission(() => true);
   for (const one of [first, second, third]) admission.enter(one, 0);
   admission.leave(first, { kind: 'no_quorum' }, 0);
-  assert.deepEqual([admission.next(1), admission.onHeard(1), admission.next(1)], [null, true, second]);
+  assert.deepEqual([admission.next(1), admission.onReply(1), admission.next(1)], [null, true, second]);
   admission.leave(second, { kind: 'no_quorum' }, 1);
   assert.deepEqual([admission.next(400), admission.next(600)], [null, third]);
 });

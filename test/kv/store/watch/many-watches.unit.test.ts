@@ -6,7 +6,7 @@ import { ProposerEngine } from '../../../../kv/bucket/proposer/proposer-engine.t
 import { kv, PaxosKV, startQuorate } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { EventQueue } from '../../../../kv/store/watch/event-queue.ts';
-import { askTogether } from '../../../../kv/store/watch/together.ts';
+import { shareRequest } from '../../../../kv/store/watch/shared-requests.ts';
 import { Tracks } from '../../../../kv/store/watch/tracks.ts';
 import { afterTurn, realEnv } from '../../../../runtime/env.ts';
 import { Next } from '../../../../supervisors/index.ts';
@@ -63,7 +63,7 @@ test('nobody gets an answer that was asked for before he came, nor suffers from 
   const answers: ((value: string | Promise<string>) => void)[] = [];
   const stops = Array.from({ length: 6 }, () => new AbortController());
   const ask = (): Promise<string> => new Promise((resolve) => answers.push(resolve));
-  const got = stops.map(({ signal }) => askTogether(thread, 'q', signal, ask).catch(() => 'failed'));
+  const got = stops.map(({ signal }) => shareRequest(thread, 'q', signal, ask).catch(() => 'failed'));
   const answer = (value: string | Promise<string>): Promise<void> => (answers.shift()?.(value), afterTurn(realEnv));
   stops[5]?.abort();
   assert.equal(await got[5], 'failed');

@@ -1,15 +1,15 @@
 /** Work in turns, on a clock that moves by a millisecond with each step. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Turns } from '../../../kv/common/turns.ts';
+import { TimeSlicer } from '../../../kv/common/time-slicing.ts';
 import { realEnv } from '../../../runtime/env.ts';
 
 test('long work is cut into turns, others get theirs between, and nothing goes on after the end', () => {
   const [due, over] = [[] as (() => void)[], new AbortController()];
   let done = '';
   const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };
-  const turns = new Turns(env, over.signal, () => (done += '|'));
-  for (const items of ['abcdefgh', '123']) turns.each(items, (item) => (done += item));
+  const slicer = new TimeSlicer(env, over.signal, () => (done += '|'));
+  for (const items of ['abcdefgh', '123']) slicer.each(items, (item) => (done += item));
   assert.equal(done, 'ab');
   for (let i = 0; i < 3; i++) due.shift()?.();
   assert.equal(done, 'abcd|12|ef|');
@@ -22,10 +22,10 @@ test('a sweep is left out while the one before waits for its turn, and not after
   const due: (() => void)[] = [];
   let done = '';
   const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };
-  const turns = new Turns(env, new AbortController().signal);
-  turns.each('ab', (item) => (done += item));
+  const slicer = new TimeSlicer(env, new AbortController().signal);
+  slicer.each('ab', (item) => (done += item));
   for (const sweeps of ['123', '4']) {
-    for (const items of sweeps) turns.sweep(due, items, (item) => (done += item));
+    for (const items of sweeps) slicer.sweep(due, items, (item) => (done += item));
     while (due.length > 0) due.shift()?.();
   }
   assert.equal(done, 'ab14');

@@ -8,26 +8,26 @@
 import type { Env } from '../../runtime/index.ts';
 import { afterTurn, Fifo, type Scheduler } from '../../runtime/internal.ts';
 
-const TURN_MS = 2;
+const JOB_SLICE_MS = 2;
 
 /** Does one step, and returns true if no step was left. */
 type Job = () => boolean;
 
 /** Runs loops in slices of 2 ms that they all share. Unfinished loops continue in round-robin order. */
-export class Turns {
+export class TimeSlicer {
   readonly #env: Env;
   readonly #signal: AbortSignal;
-  readonly #afterTurn: () => void;
+  readonly #afterSlice: () => void;
   readonly #waiting: Set<Job> = new Set();
-  readonly #swept: Set<object> = new Set();
-  #leftMs: number = TURN_MS;
+  readonly #activeSweeps: Set<object> = new Set();
+  #leftMs: number = JOB_SLICE_MS;
   #isArmed = false;
 
   /** No deferred work runs after `signal` aborts. `afterSlice` runs after each piece of deferred work. */
-  constructor(env: Env, signal: AbortSignal, afterTurn: () => void = () => undefined) {
+  constructor(env: Env, signal: AbortSignal, afterSlice: () => void = () => undefined) {
     this.#env = env;
     this.#signal = signal;
-    this.#afterTurn = afterTurn;
+    this.#afterSlice = afterSlice;
   }
 
   /** Starts synchronously if the slice has time left. A step may run much later, so it must check its preconditions. */
@@ -44,15 +44,15 @@ export class Turns {
    * Like `each`, for periodic work. It does nothing while the previous sweep with the same `id` is unfinished, because
    * sweeps would otherwise pile up on a busy thread.
    */
-  sweep<T>(of: object, items: Iterable<T>, step: (item: T) => void): void {
-    if (this.#swept.has(of)) return;
-    this.#swept.add(of);
-    this.each(this.#untilSwept(of, items), step);
+  sweep<T>(id: object, items: Iterable<T>, step: (item: T) => void): void {
+    if (this.#activeSweeps.has(id)) return;
+    this.#activeSweeps.add(id);
+    this.each(this.#untilSwept(id, items), step);
   }
 
-  *#untilSwept<T>(of: object, items: Iterable<T>): Generator<T> {
+  *#untilSwept<T>(id: object, items: Iterable<T>): Generator<T> {
     yield* items;
-    this.#swept.delete(of);
+    this.#activeSweeps.delete(id);
   }
 
   #work(job: Job): void {
@@ -68,14 +68,14 @@ export class Turns {
   }
 
   #arm(): void {
-    if (!this.#isArmed) this.next(this.#onTurn);
+    if (!this.#isArmed) this.next(this.#onSlice);
     this.#isArmed = true;
   }
 
   /** A job that does not finish moves to the end of the queue. */
-  readonly #onTurn = (): void => {
+  readonly #onSlice = (): void => {
     this.#isArmed = false;
-    this.#leftMs = TURN_MS;
+    this.#leftMs = JOB_SLICE_MS;
     for (const job of this.#waiting) {
       if (this.#leftMs <= 0) return this.#arm();
       this.#waiting.delete(job);
@@ -88,14 +88,14 @@ export class Turns {
     this.#env.yieldTurn(() => {
       if (this.#signal.aborted) return;
       work();
-      this.#afterTurn();
+      this.#afterSlice();
     });
   };
 }
 
-const SLICE_MS = 10;
+const WATCH_SLICE_MS = 10;
 /** On a busy thread, a slice lasts as long as the other work since the previous slice, up to this limit. */
-const SLICE_MS_MAX = 50;
+const WATCH_SLICE_MS_MAX = 50;
 
 interface Slice {
   endsAtMs: number;
@@ -113,17 +113,17 @@ const slices: WeakMap<object, Slice> = new WeakMap();
  */
 export function awaitSlice(at: Pick<Scheduler, 'env'>): Promise<void> | undefined {
   const slice = slices.get(at);
-  if (slice === undefined) return void serve(at, at.env);
+  if (slice === undefined) return void serveSlices(at, at.env);
   if (slice.waiting.first === undefined && at.env.now() < slice.endsAtMs) return undefined;
   return new Promise((resolve) => slice.waiting.push(resolve));
 }
 
-async function serve(thread: object, env: Env): Promise<void> {
-  const slice: Slice = { endsAtMs: env.now() + SLICE_MS, waiting: new Fifo() };
+async function serveSlices(thread: object, env: Env): Promise<void> {
+  const slice: Slice = { endsAtMs: env.now() + WATCH_SLICE_MS, waiting: new Fifo() };
   slices.set(thread, slice);
   for (await afterTurn(env); slice.waiting.first !== undefined; await afterTurn(env)) {
     const restMs = env.now() - slice.endsAtMs;
-    slice.endsAtMs = env.now() + Math.min(SLICE_MS_MAX, Math.max(SLICE_MS, restMs));
+    slice.endsAtMs = env.now() + Math.min(WATCH_SLICE_MS_MAX, Math.max(WATCH_SLICE_MS, restMs));
     do {
       slice.waiting.shift()?.();
       await Promise.resolve(); // Lets the resumed caller run.

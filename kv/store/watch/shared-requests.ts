@@ -11,27 +11,27 @@ import { KeyMap } from '../../key-map.ts';
 type Answer = { readonly value: unknown } | null;
 type Waiting = Set<(answer: Answer) => void>;
 
-const underWay: WeakMap<object, Map<string, Waiting>> = new WeakMap();
+const inFlight: WeakMap<object, Map<string, Waiting>> = new WeakMap();
 
 /** Rejects with `aborted` or with the error of its own `ask`, but never with the error of another caller. */
-export async function askTogether<T>(
+export async function shareRequest<T>(
   thread: object,
   question: string,
   signal: AbortSignal,
   ask: () => Promise<T>,
 ): Promise<T> {
-  const questions = underWay.get(thread) ?? new KeyMap<Waiting>();
-  underWay.set(thread, questions);
+  const questions = inFlight.get(thread) ?? new KeyMap<Waiting>();
+  inFlight.set(thread, questions);
   for (let isFresh = false; !signal.aborted; isFresh = true) {
     const waiting = questions.get(question);
-    if (waiting === undefined) return askForAll(questions, question, signal, ask);
-    const answer = await answerFor(waiting, signal);
+    if (waiting === undefined) return requestForAll(questions, question, signal, ask);
+    const answer = await awaitAnswer(waiting, signal);
     if (isFresh && answer !== null) return answer.value as T;
   }
   throw aborted('not-applied');
 }
 
-async function askForAll<T>(
+async function requestForAll<T>(
   questions: Map<string, Waiting>,
   question: string,
   signal: AbortSignal,
@@ -50,7 +50,7 @@ async function askForAll<T>(
   }
 }
 
-function answerFor(waiting: Waiting, signal: AbortSignal): Promise<Answer> {
+function awaitAnswer(waiting: Waiting, signal: AbortSignal): Promise<Answer> {
   return new Promise((resolve) => {
     const give = (answer: Answer): void => {
       waiting.delete(give);

@@ -17,26 +17,26 @@ const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
 /** A key has an entry while an operation has its turn. The entry is null until another operation waits. */
-const linesOf: WeakMap<Owner, Map<string, Line<Offer> | null>> = new WeakMap();
+const queuesByOwner: WeakMap<Owner, Map<string, Line<Offer> | null>> = new WeakMap();
 
 /** The place of one operation in the queue of its key. */
-export class Turn {
-  readonly #at: Owner;
-  readonly #lines: Map<string, Line<Offer> | null>;
+export class KeyTurn {
+  readonly #owner: Owner;
+  readonly #queues: Map<string, Line<Offer> | null>;
   readonly #name: string;
   #isHeld = false;
 
   constructor(at: Owner, bucket: string, key: string) {
-    this.#at = at;
+    this.#owner = at;
     this.#name = `${bucket}\0${key}`;
-    this.#lines = linesOf.get(at) ?? new KeyMap();
-    linesOf.set(at, this.#lines);
+    this.#queues = queuesByOwner.get(at) ?? new KeyMap();
+    queuesByOwner.set(at, this.#queues);
   }
 
   /** Takes the turn if it is free. Returns whether this operation has the turn. */
   take(): boolean {
-    if (!this.#lines.has(this.#name)) {
-      this.#lines.set(this.#name, null);
+    if (!this.#queues.has(this.#name)) {
+      this.#queues.set(this.#name, null);
       this.#isHeld = true;
     }
     return this.#isHeld;
@@ -48,13 +48,13 @@ export class Turn {
     signal: AbortSignal | undefined,
     spareMs: number = Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE),
   ): Promise<boolean> {
-    const { env } = this.#at;
-    const line = this.#lines.get(this.#name) ?? new Line<Offer>();
-    this.#lines.set(this.#name, line);
+    const { env } = this.#owner;
+    const queue = this.#queues.get(this.#name) ?? new Line<Offer>();
+    this.#queues.set(this.#name, queue);
     const latestMs = env.now() + timeoutMs - spareMs;
     return new Promise((resolve) => {
       const end = (): void => {
-        line.delete(offer);
+        queue.delete(offer);
         timer?.cancel();
         unlisten();
         resolve(this.#isHeld);
@@ -66,7 +66,7 @@ export class Turn {
       };
       const timer = timeoutMs === Infinity ? null : env.setTimer(timeoutMs, end);
       const unlisten = onAbort(signal, end);
-      line.add(offer);
+      queue.add(offer);
       if (signal?.aborted === true) end();
     });
   }
@@ -75,11 +75,11 @@ export class Turn {
   pass(isNeeded = true): void {
     if (!this.#isHeld) return;
     this.#isHeld = false;
-    const line = this.#lines.get(this.#name);
-    for (let offer = line?.first; offer !== undefined; offer = line?.first) {
-      line?.delete(offer);
+    const queue = this.#queues.get(this.#name);
+    for (let offer = queue?.first; offer !== undefined; offer = queue?.first) {
+      queue?.delete(offer);
       if (offer(isNeeded)) return;
     }
-    this.#lines.delete(this.#name);
+    this.#queues.delete(this.#name);
   }
 }

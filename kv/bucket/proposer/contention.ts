@@ -26,23 +26,23 @@ const SPARE_SHARE = 0.1;
  */
 export class ChangeQueue {
   /** The waiting changes of each key that has a change in flight. Null until a change waits. */
-  readonly #lines: Map<Key, Line<Operation> | null> = new KeyMap();
+  readonly #queues: Map<Key, Line<Operation> | null> = new KeyMap();
   readonly waiting: Set<Operation> = new Set();
 
   has(key: Key): boolean {
-    return this.#lines.has(key);
+    return this.#queues.has(key);
   }
 
   /** Returns true if the change may start now. Otherwise the change waits until `next` returns it. */
   enter(operation: Operation): boolean {
     const { key } = operation;
-    let line = this.#lines.get(key);
-    if (line === undefined) {
-      this.#lines.set(key, null);
+    let queue = this.#queues.get(key);
+    if (queue === undefined) {
+      this.#queues.set(key, null);
       return true;
     }
-    if (line === null) this.#lines.set(key, (line = new Line()));
-    line.add(operation);
+    if (queue === null) this.#queues.set(key, (queue = new Line()));
+    queue.add(operation);
     this.waiting.add(operation);
     return false;
   }
@@ -52,22 +52,22 @@ export class ChangeQueue {
    * skipped and times out, unless it is the last one. Under overload, every change would otherwise start too late.
    */
   next({ key, attempts, sentAtMs }: Operation, nowMs: number): Operation | null {
-    const line = this.#lines.get(key);
+    const queue = this.#queues.get(key);
     const neededMs = attempts === 0 ? 0 : 3 * (nowMs - sentAtMs);
-    for (let next = line?.first; line != null && next !== undefined; next = line.first) {
-      line.delete(next);
+    for (let next = queue?.first; queue != null && next !== undefined; next = queue.first) {
+      queue.delete(next);
       const { deadlineMs, sinceMs } = next;
-      if (line.size > 0 && deadlineMs - nowMs < Math.min(neededMs, SPARE_SHARE * (deadlineMs - sinceMs))) continue;
+      if (queue.size > 0 && deadlineMs - nowMs < Math.min(neededMs, SPARE_SHARE * (deadlineMs - sinceMs))) continue;
       this.waiting.delete(next);
       return next;
     }
-    this.#lines.delete(key);
+    this.#queues.delete(key);
     return null;
   }
 
   /** Removes a waiting change. Returns false if the change was not waiting. */
   remove(operation: Operation): boolean {
-    this.#lines.get(operation.key)?.delete(operation);
+    this.#queues.get(operation.key)?.delete(operation);
     return this.waiting.delete(operation);
   }
 }
@@ -78,7 +78,7 @@ interface Contest {
   leader: Operation;
   /** The total duration of the leader's failed attempts. */
   lostMs: number;
-  readonly line: Line<Operation>;
+  readonly queue: Line<Operation>;
 }
 
 const NONE: readonly Operation[] = [];
@@ -88,8 +88,8 @@ const goesTogether = ({ kind }: Operation): boolean => kind === 'read' || kind =
 
 /** Whether the operation backs off because of a conflict: it met a higher ballot, or it found no settled value. */
 export function isContending(core: Proposer, { kind, attempts, refused }: Operation): boolean {
-  const hasReadInVain = kind === 'read' && attempts > core.limits.rereads;
-  return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || hasReadInVain);
+  const hasExhaustedRereads = kind === 'read' && attempts > core.limits.rereads;
+  return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || hasExhaustedRereads);
 }
 
 /**
@@ -125,7 +125,7 @@ export class Contenders {
   enter(operation: Operation): boolean {
     const contest = this.#contestOf(operation);
     if (contest === undefined || operation.kind === 'read') return true;
-    contest.line.add(operation);
+    contest.queue.add(operation);
     this.waiting.add(operation);
     return false;
   }
@@ -141,9 +141,9 @@ export class Contenders {
   onLost(operation: Operation, nowMs: number, attemptMs: number): number | null {
     let contest = this.#contestOf(operation);
     if (contest === undefined)
-      this.#contests.set(operation.key, (contest = { leader: operation, lostMs: 0, line: new Line() }));
+      this.#contests.set(operation.key, (contest = { leader: operation, lostMs: 0, queue: new Line() }));
     if (contest.leader !== operation) {
-      contest.line.add(operation);
+      contest.queue.add(operation);
       return null;
     }
     const { lostMs } = contest;
@@ -161,10 +161,10 @@ export class Contenders {
       this.#take(contest, [operation]);
       return NONE;
     }
-    const { first } = contest.line;
+    const { first } = contest.queue;
     if (first === undefined) return this.dissolve(operation);
-    const next = goesTogether(first) ? [...contest.line].filter(goesTogether) : [first];
-    if (goesTogether(first) && next.length === contest.line.size) return this.dissolve(operation);
+    const next = goesTogether(first) ? [...contest.queue].filter(goesTogether) : [first];
+    if (goesTogether(first) && next.length === contest.queue.size) return this.dissolve(operation);
     contest.leader = first;
     contest.lostMs = 0;
     return this.#take(contest, next);
@@ -175,16 +175,16 @@ export class Contenders {
     const contest = this.#contestOf(operation);
     if (contest?.leader !== operation) return NONE;
     this.#contests.delete(operation.key);
-    return this.#take(contest, [...contest.line]);
+    return this.#take(contest, [...contest.queue]);
   }
 
   #contestOf({ key }: Operation): Contest | undefined {
     return this.#contests.size === 0 ? undefined : this.#contests.get(key);
   }
 
-  #take({ line }: Contest, operations: readonly Operation[]): readonly Operation[] {
+  #take({ queue }: Contest, operations: readonly Operation[]): readonly Operation[] {
     for (const operation of operations) {
-      line.delete(operation);
+      queue.delete(operation);
       this.waiting.delete(operation);
     }
     return operations;
@@ -195,7 +195,7 @@ export class Contenders {
  * Puts that collided with a put of another proposer, and wait until its value is chosen. They retry as soon as that is
  * certain, instead of at the end of their backoff.
  */
-export class Overtaken {
+export class OvertakenPuts {
   readonly #shared: Needs<'acceptor'>;
   readonly #core: Proposer;
   readonly #operations: Map<Key, Operation> = new KeyMap();
