@@ -113,7 +113,8 @@ export interface Quorate {
 
 /**
  * Starts a node of the cluster. Without options, the processes of the application on this machine coordinate through
- * the directory `.quorate` (docs/operations/one-machine.md). A second call with the same options returns the running node, so modules
+ * the directory `.quorate` (docs/operations/one-machine.md). A second call with the same options returns
+ * the running node, so modules
  * that are evaluated again (Next.js in development) keep their node.
  *
  * Rejects with `badarg`, the errors of `LocalNode.start` (`name_taken`, `port_in_use`, ...), `state_in_use`,

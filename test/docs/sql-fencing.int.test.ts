@@ -1,4 +1,7 @@
-/** Runs the SQL recipe of docs/guides/locks.md on a real Postgres, with a holder that is paused between its read and write. */
+/**
+ * Runs the SQL recipe of docs/guides/locks.md on a real Postgres, with a holder that is paused between its read and
+ * write.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

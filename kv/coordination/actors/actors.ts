@@ -1,5 +1,6 @@
 /**
- * Durable actors: a class whose state survives, called from any instance (docs/guides/actors.md; kv/paxos/PROTOCOL.md, 11).
+ * Durable actors: a class whose state survives, called from any instance (docs/guides/actors.md;
+ * kv/paxos/PROTOCOL.md, 11).
  *
  * - An actor is one register (record.ts). Only the activation that has claimed it last can write it (ownership.ts).
  * - A host claims an actor only if the owner has released it or is no longer a member of the type (members.ts).

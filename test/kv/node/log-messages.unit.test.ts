@@ -1,4 +1,7 @@
-/** The only test of the wording of log lines and health reasons. It also checks docs/reference/log-codes.md against the tables. */
+/**
+ * The only test of the wording of log lines and health reasons. It also checks docs/reference/log-codes.md against the
+ * tables.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
