@@ -12,6 +12,7 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   format: tool('prettier/bin/prettier.cjs', '--check', '--log-level=warn', '.'),
   knip: tool('knip/bin/knip.js', '-c', 'test/tooling/knip.json', '--no-progress'),
   package: ['dist/test/tooling/package-check.js'],
+  docs: ['docs/site/main.mjs'],
   unit: ['dist/test/run.js'],
   int: ['dist/test/run.js', '--tier', 'int'],
   node24: ['dist/test/tooling/node24.js', 'dist/test/run.js'],

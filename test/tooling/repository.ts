@@ -13,7 +13,14 @@ export const repositoryRoot: string = join(dirname(fileURLToPath(import.meta.url
 export const JOINED = 'dist_';
 
 /** These are paths from the root, so `runtime/dist` is not skipped. */
-const SKIPPED_FOLDERS = new Set(['node_modules', 'dist', 'coverage', '.git']);
+const SKIPPED_FOLDERS = new Set([
+  'node_modules',
+  'dist',
+  'coverage',
+  '.git',
+  'docs/site/node_modules',
+  'docs/site/build',
+]);
 const TEXT_NAME = /(?:\.(?:ts|mjs|js|json|md|txt|erl|ex|exs|sh)|^LICENSE|^run|^\.[a-z]+ignore)$/;
 
 export interface RepositoryText {
