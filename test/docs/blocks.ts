@@ -3,8 +3,8 @@
  *
  * A `js` or `ts` block is a program. It runs against the built package, and its output must match its `// -> ...`
  * comments line by line. A `ts` block must also compile under `strict`. An `sh` block contains commands: npm scripts
- * must exist, and options of `quorate` must appear in its help. Other languages are refused, so that no block goes
- * unchecked.
+ * must exist, and options of `quorate` must appear in its help. A `yaml` block must parse. Other languages are refused,
+ * so that no block goes unchecked.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { repositoryRoot } from '../tooling/repository.ts';
 const PROGRAM_TIMEOUT_MS = 60_000;
 const TYPESCRIPT_FILE = 'app.mts';
 /** A block may import these packages. */
-const FRAMEWORKS = ['@nestjs', 'fastify', 'node-cron'];
+const FRAMEWORKS = ['@nestjs', 'fastify', 'node-cron', '@opentelemetry'];
 const COMPILER_OPTIONS = {
   noEmit: true,
   strict: true,
@@ -30,7 +30,7 @@ const COMPILER_OPTIONS = {
 
 export interface Block {
   readonly language: string;
-  /** Line of the opening fence. */
+  /** The line number of the opening fence. */
   readonly line: number;
   readonly code: string;
 }
@@ -47,7 +47,7 @@ export function findBlocks(markdown: string): Block[] {
       open = undefined;
     }
   });
-  if (open !== undefined) throw new Error(`the block of line ${open.line} has no end`);
+  if (open !== undefined) throw new Error(`the code block at line ${open.line} has no end`);
   return blocks;
 }
 
@@ -56,7 +56,7 @@ export function withoutBlocks(markdown: string): string {
   return markdown.replace(/^```[^]*?^```/gm, '');
 }
 
-/** What the comments of a program say that it prints. */
+/** The lines that a program must print, according to its `// -> ...` comments. */
 export function promisedLines(code: string): string[] {
   return code.split('\n').flatMap((line) => /\/\/ -> (.*)$/.exec(line)?.[1] ?? []);
 }
@@ -133,7 +133,7 @@ export function findTypeErrors(code: string): Promise<string[]> {
   });
 }
 
-/** What is wrong with the commands of a block. */
+/** Returns a message for each command, script or option in a shell block that does not exist. */
 export function checkCommands(code: string, help: string): string[] {
   const manifest = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as {
     scripts: Record<string, string>;
@@ -154,7 +154,9 @@ export function checkCommands(code: string, help: string): string[] {
 }
 
 function checkArguments(words: readonly string[], help: string): string[] {
-  const options = words.filter((word) => word.startsWith('--')).map((word) => word.split('=')[0] ?? '');
+  // The words after `--` belong to the command that `quorate lock` runs.
+  const own = words.includes('--') ? words.slice(0, words.indexOf('--')) : words;
+  const options = own.filter((word) => word.startsWith('--')).map((word) => word.split('=')[0] ?? '');
   const unknown = options.filter((option) => !help.includes(`${option} `) && !help.includes(`${option}\n`));
   const command = words[0] ?? '';
   if (!command.startsWith('--') && !help.includes(` ${command}`)) unknown.push(command);

@@ -1,4 +1,4 @@
-/** The files of examples/deploy: they fit together, and the instances of the Compose file run, on this machine. */
+/** Checks the files in examples/deploy for consistency, and runs the instances of the Compose file without Docker. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,10 +18,10 @@ type Environment = Readonly<Record<string, string>>;
 const READY_MS = 90_000;
 const read = (name: string): string => readFileSync(join(repositoryRoot, 'examples/deploy', name), 'utf8');
 
-/** The secrets are mounted only where the instance runs. */
+/** The `peers` option that an environment selects. A cookie is passed because the secret file does not exist here. */
 const peersIn = (environment: Environment): unknown => withEnvironment({ cookie: 'secret' }, environment).peers;
 
-test('three instances as the Compose file has them become ready, and stop in order', async (t) => {
+test('three instances with the settings of the Compose file become ready and shut down gracefully', async (t) => {
   const { services } = parse(read('compose.yaml'), { merge: true }) as {
     services: Readonly<Record<string, { environment: Environment }>>;
   };
@@ -74,7 +74,7 @@ interface Container {
   readonly env: readonly { readonly name: string; readonly value?: string }[];
 }
 
-test('the pods of the Kubernetes file know each other, and are found before they are ready', () => {
+test('the Kubernetes manifest lets pods discover each other before they are ready', () => {
   const documents = parseAllDocuments(read('kubernetes.yaml')).map((one) => one.toJS() as Manifest);
   const [service, , set] = documents as [Manifest, Manifest, Manifest];
   assert.equal(service.spec.publishNotReadyAddresses, true);
@@ -85,7 +85,7 @@ test('the pods of the Kubernetes file know each other, and are found before they
   assert.equal(peersIn(environment), `dns:${service.metadata.name}`);
 });
 
-test('the settings that the unit of systemd speaks of are there', () => {
+test('the variables of the systemd unit select three peers', () => {
   const variables = Array.from(read('app.service').matchAll(/(QUORATE_\w+)=(\S+)/g), ([, name, value]) => [
     name,
     value,

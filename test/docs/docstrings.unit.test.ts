@@ -1,4 +1,4 @@
-/** The examples in docstrings compile, as what a user of the package writes. */
+/** Compiles the examples in docstrings against the public exports, as a user's code would be compiled. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
 import { findBlocks } from './blocks.ts';
 
-/** Where the package's exports are. */
+/** The directories whose `index.ts` is an entry point of the package. */
 const ENTRIES = [
   'runtime',
   'runtime/erlang',
@@ -19,13 +19,13 @@ const ENTRIES = [
   'kv/tools/testing',
 ];
 const texts = readRepositoryTexts();
-/** What examples leave to the program that they stand in; it may be anything. */
+/** Names that examples use without declaring them. They get the type `any`. */
 const OF_THE_READER = `Counter Door Ledger Reporter Room Rooms Server Store Worker acceptors assert ballot clients closeIdleConnections cluster cookie counter
   database door fetchPrice from id load message migrate milkTask myRegistry n1 name node page pid pino quorate readFile recount ref report
   risky room schedule sendInvoices ship sendMail sendReport sent server signal specs start task tasks teaTask ticker timer to
   transfer tree urls user warmCache worker`;
 
-/** The names of the package, known everywhere. `self` is a process in some examples, and the function in others. */
+/** Declares all exports as globals. `self` is a process in some examples, and the exported function in others. */
 function writeNames(folder: string): void {
   const names = ENTRIES.flatMap((entry, i) => {
     const exported = JSON.stringify(join(repositoryRoot, 'dist', entry, 'index.js'));
@@ -42,7 +42,7 @@ function writeNames(folder: string): void {
   writeFileSync(join(folder, 'names.d.ts'), [...names, ...others, self].join('\n'));
 }
 
-/** What the compiler says of programs, by the names that they have here. */
+/** Compiles the programs, which are keyed by file name, and returns the compiler's errors. */
 function compile(programs: ReadonlyMap<string, string>): string[] {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-docstrings-'));
   try {
@@ -75,7 +75,11 @@ test('the examples of all docstrings compile, and one with a wrong name does not
     (a, b) => Number(b.includes('putt')) - Number(a.includes('putt')),
   );
   assert.match(String(planted), /^planted.*Property 'putt' does not exist/);
-  assert.deepEqual(others, [], 'a name that an example leaves open goes into OF_THE_READER');
+  assert.deepEqual(
+    others,
+    [],
+    'If an example uses a name without declaring it, add the name to the list in this file.',
+  );
 });
 
 test('every function that the package exports has an example', () => {

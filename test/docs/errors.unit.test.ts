@@ -1,4 +1,4 @@
-/** docs/reference/errors.md has every code that an error of the package can have, and none that there is not. */
+/** Checks that docs/reference/errors.md lists exactly the codes that the errors of the package can have. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
@@ -31,7 +31,9 @@ const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table
 const SOURCES =
   /^(?:kv\/(?!tools\/cli|coordination\/|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
 
-/** Where those sources name a code: in a constructor call, in a `code` or `reason` field, or in a type or a list. */
+/**
+ * The patterns by which those sources name a code: a constructor call, a `code` or `reason` field, a type or a list.
+ */
 const PLACES: readonly RegExp[] = [
   /(?:new (?!BadArgument|Type)\w*Error|\bsuper|\bref(?:use|usal)|\bfailed)\(\s*([^,;]*)/g,
   /\b(?:code|reason): (\S+)/g,
@@ -40,7 +42,7 @@ const PLACES: readonly RegExp[] = [
   /const (?:REFUSALS|NO_PEER_CERTIFICATE)\b[^=]*=([^;]*);/g,
 ];
 
-/** What is found there, and is no code: reasons of gaps, and parts of messages. */
+/** Words that match the patterns but are not codes, such as the reasons of gaps and parts of messages. */
 const OTHERS: ReadonlySet<string> = new Set(['value', 'missed', 'forgotten', 'refused']);
 
 function codesOf(source: string): string[] {
@@ -50,9 +52,9 @@ function codesOf(source: string): string[] {
   );
 }
 
-/** First column of the tables whose first column is `code`. */
+/** The codes in the first column of every table whose first heading is "Code". */
 function codesIn(page: string): string[] {
-  const tables = page.split('\n\n').filter((part) => part.startsWith('| code '));
+  const tables = page.split('\n\n').filter((part) => part.startsWith('| Code '));
   return tables.flatMap((table) =>
     table
       .split('\n')
@@ -61,7 +63,7 @@ function codesIn(page: string): string[] {
   );
 }
 
-test('every code is explained, and every code that is explained can come', () => {
+test('the page of error codes lists exactly the codes in the source', () => {
   const texts = readRepositoryTexts();
   const page = texts.find(({ path }) => path === 'docs/reference/errors.md')?.text ?? '';
   const sources = texts.filter(({ path }) => SOURCES.test(path));
@@ -82,12 +84,12 @@ test('every code is explained, and every code that is explained can come', () =>
   );
 });
 
-test('a code that the page has not is found, wherever a source says it', () => {
+test('codes are extracted from constructors, types and tables, but not from comments', () => {
   assert.deepEqual(codesOf("throw new StoreError('one', 'unknown', text);"), ['one']);
   assert.deepEqual(codesOf("new QuorateError(\n  isTaken ? 'two' : 'three',\n  text)"), ['two', 'three']);
   assert.deepEqual(codesOf("type StoreErrorCode =\n  | 'four'\n  | 'five';"), ['four', 'five']);
   assert.deepEqual(codesOf(" * new StoreError('six')"), []);
-  assert.deepEqual(codesIn('| code | what |\n| --- | --- |\n| `a`, `b_c` | `d` |\n\n| word |\n| --- |\n| `e` |'), [
+  assert.deepEqual(codesIn('| Code | what |\n| --- | --- |\n| `a`, `b_c` | `d` |\n\n| word |\n| --- |\n| `e` |'), [
     'a',
     'b_c',
   ]);

@@ -35,7 +35,7 @@ test('digits: each digit is printed five times in a row, in three turns', async 
   for (let digit = 0; digit < 10; digit++) assert.equal(stdout.split(String(digit).repeat(5)).length, 3 + 1, stdout);
 });
 
-test('one at a time: tickets are unique across nodes, and an aborted request blocks no other', async (context) => {
+test('one-at-a-time: numbers are unique across nodes, and an aborted request blocks no other request', async (context) => {
   const machine = await Machine.create(context);
   const example = start(machine, 'one-at-a-time');
   await example.until(/(?:tickets at \S+\n){3}/);
@@ -70,7 +70,7 @@ const partsOf = (lines: readonly string[], pattern: RegExp): string[] =>
     return pattern.exec(line)?.[1] as string;
   });
 
-test('lock: each seat is sold once, with a token above the one before', async (context) => {
+test('lock: each sale happens once, with a higher token than the previous sale', async (context) => {
   const lines = await linesOf(context, 'lock');
   assert.deepEqual(partsOf(lines, /^seat (\d) sold by example[123]@127\.0\.0\.1, token/).sort(), [...'12345']);
   const byToken = partsOf(lines, /token (\d+)$/)
@@ -187,7 +187,7 @@ function startInstances(context: TestContext, name: string, count: number): Prog
   return instances;
 }
 
-test('fastify: three instances sell ten apples in all, and say so when there are none', async (context) => {
+test('fastify: three instances sell ten apples in total, and refuse further orders', async (context) => {
   const instances = startInstances(context, 'fastify', 3);
   const urls = await Promise.all(instances.map(async (one) => (await one.printed(/(http:\S+)\n/))[1] as string));
   const buy = async (url: string): Promise<string> => {
@@ -226,7 +226,7 @@ for (const name of ['node-cron', 'nestjs'])
     await moreReports(1);
   });
 
-test('elixir: each calls a server of the other', async (context) => {
+test('elixir: Node.js and Elixir each call a server of the other', async (context) => {
   if (!hasElixir(context)) return;
   assert.deepEqual(await linesOf(context, 'elixir'), ['Node.js hears that an apple costs 30', 'Elixir pays 90']);
 });

@@ -8,7 +8,7 @@ import { readOptions } from '../sim/cli/options.ts';
 import { findScenarios } from '../sim/scenarios.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
-/** Throws when there is no such command, or it would not take these arguments. */
+/** Throws if the command does not exist or would reject its arguments. */
 function assertCommand(command: string): void {
   const [program, args = ''] = command.split(' -- ');
   const words = args.split(' ').filter(Boolean);
@@ -19,14 +19,14 @@ function assertCommand(command: string): void {
   } else assert.equal(command, 'npm run conformance');
 }
 
-test('every command that shows a failure can be run', () => {
+test('every command on the page of guarantees is valid', () => {
   const page = readFileSync(join(repositoryRoot, 'docs', 'guarantees.md'), 'utf8');
   const commands = Array.from(page.matchAll(/`(npm [^`]+)`/g), ([, command = '']) => command);
   assert.ok(commands.length > 10);
   for (const command of commands) assertCommand(command);
 });
 
-test('one that is not there is found', () => {
+test('an unknown fault, scenario, option or script is rejected', () => {
   for (const command of [
     'npm run faults -- --faults earthquake',
     'npm run sim -- cluster/earthquake',

@@ -36,11 +36,11 @@ test('every relative link and anchor resolves', () => {
 });
 
 test('a missing file and a missing anchor are reported', () => {
-  const valid = '[a](../README.md#quick-start) [b](#cluster) [c](../examples)';
-  const broken = '[d](missing.md) [e](../README.md#missing) [f](#missing)';
+  const valid = '[a](../../README.md#quick-start) [b](#cluster) [c](../../examples)';
+  const broken = '[d](missing.md) [e](../../README.md#missing) [f](#missing)';
   assert.deepEqual(findBrokenLinks('docs/reference/limits.md', `${valid} ${broken}`), [
     'docs/reference/limits.md: missing.md',
-    'docs/reference/limits.md: ../README.md#missing',
+    'docs/reference/limits.md: ../../README.md#missing',
     'docs/reference/limits.md: #missing',
   ]);
 });

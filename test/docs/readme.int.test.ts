@@ -1,10 +1,11 @@
-/** Runs every code block of the README and the guides, and compares its output with its comments. */
+/** Runs every code block of the README and of docs/, and compares its output with its comments. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
+import { parse } from 'yaml';
 import type { ClusterAnswer, WorkAnswer } from '../../kv/node/dashboard/answers.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
@@ -21,7 +22,6 @@ import {
   type Program,
 } from './blocks.ts';
 
-/** The README, and the pages that it leads to. */
 const pages = readRepositoryTexts().filter(({ path }) => /^(?:examples\/)?README\.md$|^docs\/.*\.md$/.test(path));
 const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cli/main.js'), '--help'], {
   encoding: 'utf8',
@@ -59,10 +59,11 @@ for (const block of blocks) {
   const isOnRedis = code.includes('REDIS_URLS');
   const isOnPostgres = code.includes('DATABASE_URL');
   const skip = (isOnRedis && skipWithoutRedis()) || (isOnPostgres && skipWithoutPostgres());
-  test(`the ${language} block of ${path} line ${line} holds`, { skip }, async (t) => {
+  test(`the ${language} block of ${path} line ${line} works as written`, { skip }, async (t) => {
     if (language === 'sh') return assert.deepEqual(checkCommands(code, help), []);
+    if (language === 'yaml') return assert.equal(typeof parse(code), 'object');
     if (language === 'ts') assert.deepEqual(await findTypeErrors(code), []);
-    else assert.equal(language, 'js', 'a block is ts, js or sh');
+    else assert.equal(language, 'js', 'The language of a block must be ts, js, sh or yaml.');
     if (isForThree(block)) return runOnThree(block);
     const { status, printed, stderr } = isOnRedis
       ? await runProgram(block, { REDIS_URLS: await startUrls(t) }, ['redis'])
@@ -106,9 +107,9 @@ function runOnThree(program: Program): Promise<void> {
       );
       nodes[2]?.child.kill('SIGKILL');
       const before = said('Running').length;
-      await until(() => said('Running').length >= before + 2, 'two ticks more', 60_000);
+      await until(() => said('Running').length >= before + 2, 'two more ticks', 60_000);
       assert.deepEqual(said('Running'), [...new Set(said('Running'))]);
-      await until(async () => (await ask<WorkAnswer>('work')).schedules.total === 1, 'the page to show it');
+      await until(async () => (await ask<WorkAnswer>('work')).schedules.total === 1, 'the schedule on the dashboard');
     } finally {
       for (const { child } of nodes) child.kill('SIGKILL');
       await Promise.all(nodes.map(({ ended }) => ended));
@@ -121,7 +122,7 @@ async function startUrls(t: TestContext): Promise<string> {
   return servers.map(({ url }) => url).join();
 }
 
-test('a program that prints something else than it promises is found out', async () => {
+test('a program whose output differs from its comments is detected', async () => {
   const code = "import * as runtime from 'quorate/runtime';\nconsole.log(typeof runtime); // -> number\n";
   assert.deepEqual((await runProgram({ language: 'js', code })).printed, ['object']);
   assert.deepEqual(promisedLines(code), ['number']);
@@ -133,7 +134,7 @@ test('an example that compiles only without strict is rejected', async () => {
   assert.match((await findTypeErrors(code)).join('\n'), /TS2322/);
 });
 
-test('a command that does not exist is found out', () => {
+test('an unknown command, script, example or option is detected', () => {
   const usage = 'Usage: quorate node <number>\n  --eval CODE  runs it\n';
   assert.deepEqual(
     checkCommands("npm start -- node 1 --eval 1\nprintf 'x' | npm start -- node 2\nnpm test # all\n", usage),

@@ -1,4 +1,4 @@
-/** The examples of the shell, piped into the shell of a node that is a cluster by itself. */
+/** Pipes the examples of examples/shell into the REPL of a single-node cluster. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { findBlocks, promisedLines } from './blocks.ts';
 const README = join(repositoryRoot, 'examples', 'shell', 'README.md');
 
 for (const { line, code } of findBlocks(readFileSync(README, 'utf8')).filter(({ language }) => language === 'js')) {
-  test(`the block of line ${line} prints in the shell what it promises`, async (context) => {
+  test(`the block of line ${line} prints the output in its comments when it is piped into the shell`, async (context) => {
     const machine = await Machine.create(context);
     const { status, stdout, stderr } = await machine.run(['node', '1', '--cluster-size', '1'], code);
     assert.equal(status, 0, stderr);

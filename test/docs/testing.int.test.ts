@@ -1,4 +1,4 @@
-/** The tests among the examples, run by the runners they are for; and what these show of a test that fails. */
+/** Runs the tests in examples/testing with node:test and Vitest, and checks how both report a failed simulation. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -11,10 +11,10 @@ import { repositoryRoot } from '../tooling/repository.ts';
 const VITEST = join(repositoryRoot, 'node_modules', 'vitest', 'vitest.mjs');
 const RUNNERS: Readonly<Record<string, readonly string[]>> = {
   'node:test': ['--test', '--test-reporter=spec'],
-  // its own five seconds are too few on a busy machine
+  // Vitest's default timeout of five seconds is too short on a busy machine.
   vitest: [VITEST, 'run', '--no-color', '--testTimeout=60000', '--hookTimeout=60000'],
 };
-/** Two visits at about the same time; nothing keeps one from overwriting the other. */
+/** A test that must fail: two nodes increment a counter without a lock, so one update can be lost. */
 const CARELESS = `
 import { kv } from 'quorate';
 import { simulate } from 'quorate/test';
@@ -27,7 +27,7 @@ test('no visit is lost', () => simulate({ seeds: 20 }, async ({ nodes: [n1, n2] 
 `;
 
 function run(runner: string, cwd: string, file: string): { readonly status: number | null; readonly output: string } {
-  // as if no test runner had started it
+  // Without this variable, the child process does not treat itself as a part of the current test run.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const args = [...(RUNNERS[runner] ?? []), file];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
@@ -39,7 +39,7 @@ function run(runner: string, cwd: string, file: string): { readonly status: numb
   return { status, output: stdout + stderr };
 }
 
-/** A folder where the package is installed, with one test in it. */
+/** Creates a project that has the package and one test file, and returns its directory. */
 function writeTest(t: TestContext, text: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-testing-'));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -60,7 +60,7 @@ for (const [runner, file, passed] of [
     assert.match(output, passed);
   });
 
-  test(`${runner} shows with which seed a test failed, and what happened, and ends`, (t) => {
+  test(`${runner} prints the seed and the events of a failed simulation, and exits`, (t) => {
     const folder = writeTest(t, `import { test } from '${runner}';${CARELESS}`);
     const { status, output } = run(runner, folder, 'visits.test.mjs');
     assert.equal(status, 1, output);
