@@ -1,6 +1,6 @@
 /**
- * `quorate`: the replicated key-value store, locks, leader election, cron jobs and singleton actors. docs/api.md lists
- * the exports, and docs/guarantees.md describes their behavior under failure.
+ * `quorate`: the replicated key-value store, locks, leader election, cron jobs and singleton actors.
+ * docs/guarantees.md describes their behavior under failure.
  */
 export type { ChangeFunction } from './bucket/operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';

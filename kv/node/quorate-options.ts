@@ -26,7 +26,7 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 /**
  * `peers`, `postgres` and `redis` each select a deployment mode. Without them the node runs in local mode. An option
- * that is not given can come from a `QUORATE_*` environment variable; docs/operations/choosing-a-mode.md lists them.
+ * that is not given can come from a `QUORATE_*` environment variable; docs/reference/options.md lists them.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptions {
   /**
