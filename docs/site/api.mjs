@@ -105,5 +105,5 @@ export async function listUndocumented() {
   const lines = [];
   app.logger.log = (message) => lines.push(message.replace(/,? does not have any documentation.*/, ''));
   app.validate(project);
-  return lines.sort();
+  return lines.sort((a, b) => a.localeCompare(b));
 }
