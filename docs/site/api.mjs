@@ -1,7 +1,15 @@
 /** Generates the API reference with TypeDoc, from the docstrings of the entry points in package.json. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Application, Converter, DeclarationReflection, ReflectionKind, ReflectionType, TypeScript } from 'typedoc';
+import {
+  Application,
+  Comment,
+  Converter,
+  DeclarationReflection,
+  ReflectionKind,
+  ReflectionType,
+  TypeScript,
+} from 'typedoc';
 import { apiNavigationFile, pagesRoot, repositoryRoot, siteRoot } from './paths.mjs';
 
 /** With true, a public function, class or method without a docstring fails the build. */
@@ -40,10 +48,15 @@ function expandFunctionMembers(context, variable) {
   variable.type = new ReflectionType(literal);
   const scope = context.withScope(variable).withScope(literal);
   scope.convertingClassOrInterface = true; // Functions become methods, which stay on the page of the object.
+  for (const [target, member] of members) converter.convertSymbol(scope, target ?? member, member);
+
   // An object such as `cron` can also be called itself.
   const callable = functionOf(type.types?.[0]);
-  for (const [target, member] of [...(callable ? [[callable, symbol]] : []), ...members])
-    converter.convertSymbol(scope, target ?? member, member);
+  if (callable === null) return;
+  converter.convertSymbol(scope, callable, symbol);
+  literal.children.at(-1).comment ??= new Comment([
+    { kind: 'text', text: 'The description is at the top of this page.' },
+  ]);
 }
 
 async function convert(options) {
@@ -103,7 +116,7 @@ export async function listUndocumented() {
     requiredToBeDocumented: [...CALLABLE_KINDS, ...OTHER_KINDS],
   });
   const lines = [];
-  app.logger.log = (message) => lines.push(message.replace(/,? does not have any documentation.*/, ''));
+  app.logger.validationWarning = (message) => lines.push(message.replace(/,? does not have any documentation.*/, ''));
   app.validate(project);
   return lines.sort((a, b) => a.localeCompare(b));
 }
