@@ -36,9 +36,9 @@ interface NamedScenario {
 
 export interface Comparison {
   readonly passed: number;
-  /** Names of the scenarios that failed. */
+  /** The names of the scenarios that failed. */
   readonly failed: readonly string[];
-  /** What was expected and what came. */
+  /** The expected and actual traces of the failed scenarios. */
   readonly report: string;
 }
 
@@ -93,7 +93,7 @@ export async function assertConforms(kit: Kit, placement: string, files: Kit['fi
   assert.equal(passed, files.length, report);
 }
 
-/** Runs scenarios in a program of its own; resolves to its traces, one per line. */
+/** Runs the scenarios in a child process and resolves to its traces, one per line. */
 export async function runInProgram(
   kit: KitName,
   placement: string,
@@ -108,9 +108,7 @@ export async function runInProgram(
   return traces;
 }
 
-/**
- * Holds traces against the recordings of these files, with the kit's own program. A file without a trace has failed.
- */
+/** Compares traces with the recorded answers, using the kit's compare.mjs. A scenario without a trace fails. */
 export function compareTraces(kit: Kit, files: readonly { readonly path: string }[], traces: string): Comparison {
   const folder = mkdtempSync(join(tmpdir(), 'conformance-'));
   try {

@@ -25,7 +25,7 @@ else if (command === 'peer') await servePeer(rest);
 else if (command === 'responder') await serveResponder(rest);
 else fail('usage: conformance [signals|supervisors [--placement P] FILES... | responder OPTIONS | peer OPTIONS]');
 
-/** Without a placement: what has one node on one thread, what has several on processes of the operating system. */
+/** Without `--placement`, single-node scenarios run in the placement `thread` and the others in `nodes`. */
 async function runSignals(args: string[]): Promise<void> {
   const { values, positionals } = parseArgs({
     args,

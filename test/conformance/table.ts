@@ -1,4 +1,4 @@
-/** Everything that this machine can run of the kits, as tables of groups and placements. */
+/** Runs both kits in every placement that this machine supports and prints the results by group and placement. */
 import { hasErl } from '../kit/erl.ts';
 import { compareTraces, filesFor, groupOf, loadSignalsKit, loadSupervisorsKit, runInProgram, type Kit } from './kit.ts';
 import { PLACEMENTS } from './signals/placements.ts';
@@ -10,10 +10,10 @@ interface Cell {
   total: number;
 }
 
-/** By group and placement. */
+/** The results, keyed by group and then by placement. */
 type Table = Map<string, Map<string, Cell>>;
 
-/** A kit with the placements that can be run and what is run in each. */
+/** A kit, its available placements, and the scenarios to run in each. */
 interface Plan {
   readonly kit: Kit;
   readonly placements: readonly string[];

@@ -1,7 +1,7 @@
-/** Comparing what `PaxosKV` answered: its messages are tested where they are the subject. */
+/** An assertion on the results of the `PaxosKV` API that ignores their message text. */
 import assert from 'node:assert/strict';
 
-/** The answer has the fields that are expected, and `ok` as expected; others are not looked at. */
+/** Asserts that the result has the expected fields. Other fields are ignored, unless `ok` differs. */
 export function assertAnswer(actual: unknown, expected: object, message?: string): void {
   const given = actual as Readonly<Record<string, unknown>>;
   const isSame = given['ok'] === (expected as Readonly<Record<string, unknown>>)['ok'];

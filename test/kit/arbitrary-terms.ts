@@ -108,7 +108,7 @@ const { term } = fc.letrec<{ term: unknown }>((tie) => {
         .array(fc.tuple(item, item), { maxLength: 4 })
         .map((pairs) => new Map(pairs))
         .filter((map) => !hasEqualKeys(map)),
-      // On its way through Erlang a set with 1 and 1n has one element.
+      // Erlang does not distinguish 1 from 1n, so a set that contains both would lose an element.
       items
         .filter((elements) => !hasEqualKeys(new Map(elements.map((element) => [element, 1]))))
         .map((elements) => new Set(elements)),

@@ -1,6 +1,6 @@
 /**
- * A real browser for tests of pages: the Chromium that `QUORATE_CHROMIUM` names, or one on the path. Where there is
- * none the tests are skipped with a message; with CI=true they fail.
+ * Starts the Chromium that `QUORATE_CHROMIUM` names, or one on the PATH. Without Chromium, browser tests are skipped,
+ * except with `CI=true`, where they fail.
  */
 import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import type { TestContext } from 'node:test';
 import { chromium, type BrowserContext, type BrowserContextOptions } from 'playwright-core';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
-/** It asks nobody but the page, and leaves nothing. */
+/** These flags turn off the GPU, the first-run setup and Chromium's own network traffic. */
 const ARGS = [
   '--disable-gpu',
   '--disable-quic',
@@ -35,13 +35,13 @@ function isProgram(path: string): boolean {
   }
 }
 
-/** For the `skip` option of a test: false to run it, else why not. */
+/** The `skip` option of a test that needs Chromium. */
 export function skipWithoutChromium(): string | false {
   if (findChromium() !== undefined || process.env['CI'] === 'true') return false;
   return 'there is no `chromium` on the path, and QUORATE_CHROMIUM names none (with CI=true this is a failure)';
 }
 
-/** With a profile of its own; both are gone after the test. */
+/** Starts a browser with a temporary profile. Both are removed after the test. */
 export async function startBrowser(test: TestContext, options: BrowserContextOptions = {}): Promise<BrowserContext> {
   const executablePath = findChromium();
   if (executablePath === undefined) throw new Error('there is no `chromium` on the path');

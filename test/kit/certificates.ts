@@ -1,7 +1,6 @@
 /**
- * Certificates for tests, made by `openssl` when they are needed: an authority, a node's certificate for localhost and
- * 127.0.0.1, one for another host, and one that a stranger's authority signed. Without openssl tests skip with a
- * message; with CI=true they fail.
+ * Creates TLS certificates with `openssl`: a CA, a certificate for localhost and 127.0.0.1, one for another host, and
+ * one signed by an untrusted CA. Without `openssl`, the tests are skipped, except with `CI=true`, where they fail.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,17 +13,17 @@ type Pems = TlsOptions & Readonly<Record<'cert' | 'key' | 'ca', string>>;
 
 export interface Certificates {
   readonly folder: string;
-  /** As PEM text. */
+  /** A valid certificate for this host, as PEM text. */
   readonly node: Pems;
-  /** As paths. */
+  /** The same certificate, as file paths. */
   readonly nodePaths: Pems;
-  /** Signed by the authority, for another host than this one. */
+  /** A certificate that the CA signed for a different host. */
   readonly elsewhere: Pems;
-  /** Trusts the authority, and shows a certificate that another one signed. */
+  /** Options that trust the CA but present a certificate signed by another CA. */
   readonly stranger: Pems;
 }
 
-/** For the `skip` option of a test. */
+/** The `skip` option of a test that needs `openssl`. */
 export function skipWithoutOpenssl(): string | false {
   if (spawnSync('openssl', ['version']).error === undefined || process.env['CI'] === 'true') return false;
   return 'there is no `openssl` on the path (with CI=true this is a failure)';
@@ -78,7 +77,7 @@ export function makeCertificate(
   openssl(folder, ['x509', '-req', ...files, ...signer, '-days', String(days)]);
 }
 
-/** As PEM text: that authority with the signature of another, for longer than it has itself. */
+/** Returns the certificate of the CA `name`, cross-signed by the CA `by`, as PEM text. It outlasts the original. */
 export function crossSigned(folder: string, name: string, by: string): string {
   const signer = ['-CA', `${by}.pem`, '-CAkey', `${by}.key`];
   openssl(folder, ['x509', '-in', `${name}.pem`, ...signer, '-days', '4000', '-out', 'cross.pem']);

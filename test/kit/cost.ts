@@ -1,6 +1,6 @@
-/** What a piece of work costs. */
+/** Measures the CPU time of a function. */
 
-/** Milliseconds of processor, not of the clock, which others on the machine hold up; the least of some rounds. */
+/** Returns the lowest CPU time of four runs, in milliseconds. Wall-clock time would depend on the machine's load. */
 export function costOf(run: () => unknown): number {
   let least = Infinity;
   for (let i = 0; i < 4; i++) {

@@ -1,8 +1,8 @@
-/** For tests that start an Elixir node. */
+/** Detects Elixir, for tests that start an Elixir node. */
 import { spawnSync } from 'node:child_process';
 import type { TestContext } from 'node:test';
 
-/** True when Elixir is there. Without it the test is skipped, with a message; in CI it fails. */
+/** Returns true if Elixir is installed. Otherwise it skips the test, or throws in CI. */
 export function hasElixir(test: TestContext): boolean {
   if (spawnSync('elixir', ['--version']).status === 0) return true;
   const message = 'needs Elixir (apt-get install elixir)';

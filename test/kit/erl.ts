@@ -1,6 +1,6 @@
 /**
- * Finds a real Erlang. Where there is none, tests that need it are skipped with a message, except in CI (`CI=true`),
- * where they fail: an interoperability that nobody checks is not one.
+ * Detects and runs Erlang. Without Erlang, tests that need it are skipped, except with `CI=true`, where they fail so
+ * that interoperability cannot go untested.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -14,15 +14,16 @@ export function hasErl(): boolean {
   return found;
 }
 
-/** For the `skip` option of a test: false to run it, else why not. */
+/** The `skip` option of a test that needs Erlang. */
 export function skipWithoutErl(): string | false {
   if (hasErl() || process.env['CI'] === 'true') return false;
   return 'there is no `erl` on the path (with CI=true this is a failure)';
 }
 
 /**
- * Evaluates an Erlang expression in a node of its own, in which `Input` is a binary; gives the binary (or iolist) that
- * it evaluates to. Through files, since standard input of an Erlang node is text. Rejects when the expression fails.
+ * Evaluates an expression in a new Erlang node, with `input` bound to the variable `Input`. Resolves to the binary or
+ * iolist that the expression returns, and rejects if it fails. The data goes through files because an Erlang node reads
+ * its standard input as text.
  */
 export async function evalErl(expression: string, input: Uint8Array, deadlineMs = 60_000): Promise<Buffer> {
   const folder = await mkdtemp(join(tmpdir(), 'erl-'));

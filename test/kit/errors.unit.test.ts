@@ -1,3 +1,4 @@
+/** Tests the assertion helpers in errors.ts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runtimeError } from '../../runtime/errors.ts';

@@ -7,7 +7,7 @@ import type { Owner } from './programs.ts';
 
 export interface NamedPipe {
   readonly path: string;
-  /** Waits for a reader, which then finds the pipe empty. */
+  /** Waits for a reader and unblocks it. The reader finds the pipe empty. */
   unblock(): void;
 }
 

@@ -1,14 +1,14 @@
-/** What this program keeps. */
+/** Measures the memory that this OS process retains. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
-/** Bytes that cannot be collected. */
+/** Returns the memory usage after a full garbage collection. */
 export function memoryKept(): NodeJS.MemoryUsage {
   collect();
-  collect(); // the memory of buffers is given back beside the first one
+  collect(); // Buffer memory is freed concurrently with the first collection.
   return process.memoryUsage();
 }
 

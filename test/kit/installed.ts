@@ -1,4 +1,4 @@
-/** This package as users have it: installed from its tarball, outside of the repository. */
+/** Installs this package from its tarball into a temporary application outside the repository, as a user would. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -10,23 +10,23 @@ import { stagedPackage } from './package.ts';
 import { pack, stageRepository } from '../tooling/package-check.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
-/** Too large to be dependencies of this repository. */
+/** The Next.js packages, which are too large to be dependencies of this repository. */
 export const NEXT: readonly string[] = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
 
 export interface Installed {
   readonly folder: string;
   readonly tarball: string;
-  /** Writes a file of the application; gives its path. */
+  /** Writes a file into the application and returns its path. */
   write(name: string, text: string): string;
   remove(): void;
 }
 
 /**
- * Makes an application with this package in it.
+ * Creates an application and installs this package in it.
  *
- * @param tools packages of this repository that it has too
- * @param options more options for `npm install`
- * @param packed a tarball that is there already
+ * @param tools dependencies of this repository to link into the application
+ * @param options additional arguments for `npm install`
+ * @param packed an existing tarball to install instead of packing a new one
  */
 export async function installPackage(
   tools: readonly string[],

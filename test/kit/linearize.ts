@@ -1,47 +1,48 @@
 /**
- * Is there an order of a register's operations, each at one instant between its call and its answer, in which a
- * sequential register gives exactly these answers? Wing and Gong's question with Lowe's two savings: states that were
- * seen are not searched again, and operations are put in order just in time: only when an answer must be explained, and
- * only as many as that takes. So what is kept is a few configurations (state, which of the open operations are done),
- * not the history, and thousands of operations are no effort.
+ * A linearizability checker for a single register. It searches for an order of the operations, each taking effect at
+ * one instant between its call and its response, in which a sequential register gives the same responses.
  *
- * Operations without an answer stay open for ever and may be put anywhere after their call, or nowhere.
+ * This is Wing and Gong's algorithm with Lowe's two optimizations. Visited configurations are not searched again, and
+ * operations are linearized just in time, when a response requires it. The search keeps only a few configurations (a
+ * state and the pending operations that have taken effect), so it handles thousands of operations.
+ *
+ * An operation without a response stays pending forever. It may take effect at any time after its call, or never.
  */
 
 export interface TimedOperation {
   readonly calledAt: number;
-  /** Infinity: no answer. */
+  /** Infinity if the operation got no response. */
   readonly answeredAt: number;
 }
 
 export interface RegisterModel<State, O extends TimedOperation> {
   readonly initial: State;
   /**
-   * The state after the operation, or undefined when it cannot be here: its answer does not fit, or it has none and
-   * changes nothing, or it makes a state that nothing in the history came from. Equal states that are the same object
-   * save work.
+   * Returns the state after the operation, or undefined if the operation cannot be linearized in this state. That is
+   * the case if its response does not match, if it has no response and changes nothing, or if it produces a state that
+   * the history never observed. Returning the same object for equal states saves work.
    */
   apply(operation: O, state: State): State | undefined;
-  /** Equal for equal states. */
+  /** Returns the same string for equal states. */
   keyOf(state: State): string;
-  /** Does its answer differ when it changes something? Left out: that of every operation does. */
+  /** Whether the operation's response shows if it changed the state. The default is true for every operation. */
   tellsEffect?(operation: O): boolean;
 }
 
 export interface Unexplained<State, O> {
-  /** The first answer that no order explains. */
+  /** The first operation whose response no order explains. */
   readonly operation: O;
-  /** What the register may have held just before. */
+  /** The states that the register may have had just before that response. */
   readonly states: readonly State[];
 }
 
 interface Configuration<State> {
   readonly state: State;
-  /** Places, in order of their calls, of the open operations that are done. Sorted. */
+  /** The pending operations that have taken effect, as sorted indexes in call order. */
   readonly done: readonly number[];
 }
 
-/** Null when the history is linearizable. Its operations in any order. */
+/** Returns null if the history is linearizable. The operations may be given in any order. */
 export function findUnexplained<State, O extends TimedOperation>(
   history: readonly O[],
   model: RegisterModel<State, O>,
@@ -54,7 +55,7 @@ export function findUnexplained<State, O extends TimedOperation>(
   const search = new Search(operations, model);
   let called = 0;
   for (const { operation, place } of answers) {
-    // at the same instant the call comes first: that they overlapped cannot be ruled out
+    // If a call and a response have the same time, the operations may have overlapped, so the call goes first.
     while (called < operations.length && (operations[called] as O).calledAt <= operation.answeredAt)
       search.call(called++);
     const before = search.states;
@@ -83,7 +84,7 @@ class Search<State, O extends TimedOperation> {
     this.#open.add(place);
   }
 
-  /** Keeps the configurations in which the operation is done; false when there are none. */
+  /** Keeps the configurations in which the operation has taken effect. Returns false if there are none. */
   answer(place: number): boolean {
     const found = new Map<string, Configuration<State>>();
     const visited = new Set<string>();
@@ -103,7 +104,8 @@ class Search<State, O extends TimedOperation> {
   }
 
   /**
-   * What is done in all configurations and gets no answer need not be looked at any more; it would be kept for ever.
+   * Drops operations that never get a response and have taken effect in every configuration. They would otherwise stay
+   * pending forever.
    */
   #withoutCommon(configurations: Configuration<State>[]): Configuration<State>[] {
     const [first, ...others] = configurations;
@@ -116,7 +118,7 @@ class Search<State, O extends TimedOperation> {
     return configurations.map(({ state, done }) => ({ state, done: done.filter((place) => !common.includes(place)) }));
   }
 
-  /** All configurations that one more operation leads to. */
+  /** Returns the configurations that result from linearizing one more operation. */
   #follow({ state, done }: Configuration<State>): Configuration<State>[] {
     const following: Configuration<State>[] = [];
     for (const place of this.#open) {
@@ -125,8 +127,8 @@ class Search<State, O extends TimedOperation> {
       const after = this.#model.apply(operation, state);
       if (after === undefined) continue;
       const next = { state: after, done: withPlace(done, place) };
-      // What is explained and changes nothing may as well come now: no other order does better, unless it could change
-      // something elsewhere.
+      // An operation whose response matches and that changes nothing can be linearized now without losing any solution.
+      // The exception is an operation that could change another state and give the same response.
       const isIdle = operation.answeredAt !== Infinity && this.#model.keyOf(after) === this.#model.keyOf(state);
       if (isIdle && this.#model.tellsEffect?.(operation) !== false) return [next];
       following.push(next);

@@ -1,48 +1,50 @@
 /**
- * What a test does to the machine as root: small disks of its own, process ids of their own. Where that is not allowed
- * the test is skipped, except in CI.
+ * Test facilities that need root: small file systems and PID namespaces. Without the privileges, the tests are skipped,
+ * except with `CI=true`, where they fail.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** For the `skip` option of a test. */
+/** The `skip` option of a test that mounts a tmpfs. */
 export function skipWithoutMounts(): string | false {
   return skipWhenRefused(['unshare', '--mount', 'mount', '-t', 'tmpfs', 'tmpfs', '/mnt'], 'mounting');
 }
 
-/** For the `skip` option of a test. */
+/** The `skip` option of a test that creates a PID namespace. */
 export function skipWithoutPidNamespaces(): string | false {
   return skipWhenRefused([...OWN_PIDS, 'true'], 'a PID namespace');
 }
 
-/** For the `skip` option of a test. */
+/** The `skip` option of a test that mounts an ext4 image. */
 export function skipWithoutDrives(): string | false {
-  return skipWithoutMounts() || skipWhenRefused(['sh', '-c', 'losetup --find && mkfs.ext4 -V'], 'a drive in a file');
+  return (
+    skipWithoutMounts() || skipWhenRefused(['sh', '-c', 'losetup --find && mkfs.ext4 -V'], 'mounting an ext4 image')
+  );
 }
 
-/** For the `skip` option of a test. */
+/** The `skip` option of a test that changes the owner of a file. */
 export function skipWithoutOtherOwners(): string | false {
-  return skipWhenRefused(['sh', '-c', 'test "$(id -u)" = 0'], 'giving a file to another user');
+  return skipWhenRefused(['sh', '-c', 'test "$(id -u)" = 0'], 'changing the owner of a file');
 }
 
-/** Before a command: it counts process ids from 1, as in a container. */
+/** A command prefix that runs the command in a new PID namespace, as a container does. */
 export const OWN_PIDS: readonly string[] = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 function skipWhenRefused([command = '', ...args]: readonly string[], what: string): string | false {
   if (spawnSync(command, args).status === 0 || process.env['CI'] === 'true') return false;
-  return `${what} is refused here, it needs root (with CI=true this is a failure)`;
+  return `${what} needs root privileges (with CI=true this is a failure)`;
 }
 
 export interface SmallDisk {
   readonly folder: string;
-  /** Mounts it again with other options, as `ro`. */
+  /** Remounts the disk with other options, such as `ro`. */
   remount(options: string): void;
   remove(): void;
 }
 
-/** A disk in memory. */
+/** Mounts a tmpfs of the given size. */
 export function mountDisk(size: string): SmallDisk {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-disk-'));
   mount('-t', 'tmpfs', '-o', `size=${size},mode=700`, 'tmpfs', folder);
@@ -50,7 +52,7 @@ export function mountDisk(size: string): SmallDisk {
     folder,
     remount: (options) => mount('-o', `remount,${options}`, folder),
     remove() {
-      // what still runs there does not keep the test from ending
+      // A lazy unmount succeeds even if an OS process still has files open on the disk.
       spawnSync('umount', ['--lazy', folder]);
       rmSync(folder, { recursive: true });
     },
@@ -59,21 +61,21 @@ export function mountDisk(size: string): SmallDisk {
 
 export interface Drive {
   readonly folder: string;
-  /** What the system had only in its cache is lost. Nothing may be open there. */
+  /** Simulates a power loss by discarding the page cache. No file on the drive may be open. */
   losePower(): void;
-  /** Whoever writes there waits, until it is thawed. */
+  /** Blocks all writes to the drive until `thaw` is called. */
   freeze(): void;
   thaw(): void;
   remove(): void;
 }
 
-/** An ext4 in a file, whose content is what the system has given to the drive. */
+/** Mounts an ext4 image. The image file contains only the writes that the kernel has flushed to the drive. */
 export function mountDrive(size: string): Drive {
   const place = mkdtempSync(join(tmpdir(), 'quorate-drive-'));
   const [folder, image, copy] = [join(place, 'mounted'), join(place, 'image'), join(place, 'copy')];
   mkdirSync(folder);
   run('mkfs.ext4', '-q', '-b', '4096', '-E', 'lazy_itable_init=0', image, size);
-  // a commit of its own would change the file while it is copied
+  // The long commit interval prevents a journal commit from changing the image while `losePower` copies it.
   const plugIn = (): void => mount('-o', 'loop,commit=600', image, folder);
   plugIn();
   return {
@@ -96,15 +98,15 @@ export function mountDrive(size: string): Drive {
 
 export interface ThinDrive {
   readonly folder: string;
-  /** From now on the system takes writes to new blocks, and their syncs fail. */
+  /** Fills the underlying volume. The kernel still accepts writes to new blocks, but syncing them fails. */
   exhaust(): void;
   giveRoom(): void;
-  /** In order; the system forgets its cache. Nothing may be open there. */
+  /** Unmounts cleanly and mounts again, which discards the page cache. No file on the drive may be open. */
   mountAgain(): void;
   remove(): void;
 }
 
-/** An ext4 on a volume that promises more room than it has. */
+/** Mounts an ext4 image on a thinly provisioned volume, which can run out of space before the file system does. */
 export function mountThinDrive(): ThinDrive {
   const pool = mountDisk('140m');
   const [folder, image, filler] = [
@@ -114,7 +116,7 @@ export function mountThinDrive(): ThinDrive {
   ];
   mkdirSync(folder);
   run('mkfs.ext4', '-q', '-b', '4096', '-E', 'lazy_itable_init=0', image, '128m');
-  // the journal always has room, or the whole drive would turn read-only
+  // The journal's blocks must be allocated, or a failed journal write would make the whole drive read-only.
   run('fallocate', '--length', '128m', image);
   mount('-o', 'loop', image, folder);
   return {

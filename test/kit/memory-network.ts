@@ -1,6 +1,6 @@
 /**
- * The transport inside one process: a network of named ports, for tests and simulation. Order and events are those of
- * TCP; time comes from the `Env`, so that with virtual time nothing here depends on the clock.
+ * An in-memory transport for tests and simulation. It has TCP's ordering and events. All timing comes from the `Env`,
+ * so it also works with virtual time.
  *
  * Each direction of a connection is a queue of deliveries. A delivery is due `latencyMs` after it was written and never
  * overtakes an earlier one. Bytes are copied when they are written.
@@ -18,17 +18,17 @@ import type {
 
 export interface MemoryNetworkOptions {
   readonly env: Env;
-  /** Delay of each write; asked for every one of them. Default 0: the next turn. */
+  /** Called for each write to get its delay. The default is 0, which delivers in the next turn. */
   readonly latencyMs?: () => number;
-  /** Largest piece that is delivered at once; 1 delivers byte by byte. Default: as written. */
+  /** The largest chunk that is delivered at once. By default, writes are not split. */
   readonly chunkBytesMax?: number;
-  /** A connection answers false to `write` over this many undelivered bytes. Default 64 KiB. */
+  /** `write` returns false when this many bytes are undelivered. The default is 64 KiB. */
   readonly highWaterBytes?: number;
 }
 
 type Accept = (connection: Connection) => ConnectionEvents;
 
-/** All transports made by one network reach each other. */
+/** A network whose transports can all connect to each other. */
 export class MemoryNetwork {
   readonly #options: MemoryNetworkOptions;
   readonly #listeners = new Map<string, Accept>();
@@ -39,12 +39,12 @@ export class MemoryNetwork {
     this.#options = options;
   }
 
-  /** Connections that are open now, each counted once. */
+  /** The number of open connections. */
   get connectionCount(): number {
     return this.#ends.size / 2;
   }
 
-  /** Cuts every open connection, as pulling a plug would: both ends see `reset`. */
+  /** Resets every open connection. Both ends close with the reason `reset`. */
   cutAll(): void {
     for (const end of this.#ends) end.cut('reset');
   }
@@ -147,7 +147,7 @@ class MemoryEnd implements Connection {
     if (!this.ended) this.events?.onBytes(bytes);
   }
 
-  /** Ends both sides; the far one hears of it after what is under way to it. */
+  /** Closes this end. The other end closes after it has received the data in flight. */
   cut(reason: CloseReason): void {
     if (this.ended) return;
     this.ended = true;
@@ -157,14 +157,14 @@ class MemoryEnd implements Connection {
     this.later(() => this.other?.cut(reason));
   }
 
-  /** Runs `fn` after everything that was put here before, not in this turn. */
+  /** Runs `fn` in a later turn, after all functions that were queued before it. */
   later(fn: () => void): void {
     const { env, latencyMs } = this.#options;
     const next = (): void => this.#due.shift()?.();
     this.#due.push(fn);
     const delayMs = latencyMs?.() ?? 0;
     if (delayMs === 0 && this.#dueAt <= env.now()) return env.yieldTurn(next);
-    // The k-th callback runs the k-th entry, so an early timer cannot overtake; dueAt only keeps the pace honest.
+    // The k-th callback runs the k-th entry, so an early timer cannot reorder deliveries. `#dueAt` only sets the pace.
     this.#dueAt = Math.max(this.#dueAt, env.now() + delayMs);
     env.setTimer(this.#dueAt - env.now(), next);
   }

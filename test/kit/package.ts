@@ -1,11 +1,11 @@
 /**
- * The package for programs that tests start. A run of all tests bundles it first, as for users: so each of these
- * programs starts in half the time. Where only some tests are run it is the repository itself.
+ * Locates the package for the programs that tests start. A full test run first bundles the package as it is published,
+ * which halves the startup time of these programs. A partial run uses the repository itself.
  */
 import { join } from 'node:path';
 import { repositoryRoot } from '../tooling/repository.ts';
 
-/** The folder of the bundled package; undefined where there is none. */
+/** The directory of the bundled package, or undefined in a partial run. */
 export const stagedPackage: string | undefined = process.env['TESTS_PACKAGE'];
 
 export const packageRoot: string = stagedPackage ?? repositoryRoot;
@@ -13,12 +13,12 @@ export const packageRoot: string = stagedPackage ?? repositoryRoot;
 /** The `quorate` command. */
 export const COMMAND: string = join(packageRoot, 'dist', 'package', 'kv', 'tools', 'cli', 'main.js');
 
-/** A program below test/ that imports nothing else of the package than what it exports; compiled. */
+/** Returns the path of a compiled program under test/. The program may import only the package's public API. */
 export function testProgram(path: string): string {
   return join(packageRoot, 'dist', 'test', path);
 }
 
-/** Of an example. */
+/** Returns the path of an example's compiled entry point. */
 export function exampleProgram(name: string): string {
   return join(packageRoot, 'dist', 'examples', name, 'main.js');
 }

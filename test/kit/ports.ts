@@ -1,11 +1,12 @@
+/** Finds free TCP ports for tests that run in parallel. */
 import { createServer, type Server } from 'node:net';
 
-/** Below the ports that systems give to whoever wants any: one of those may be gone before it is used. */
+/** This range lies below the ephemeral ports, which the OS could assign to another socket at any time. */
 const [LEAST, MOST] = [10_000, 30_000];
 
 /**
- * A port of the loopback interface that nobody uses now, and that no other call gets, in whichever test: the port above
- * it is listened on, as a sign, until this process ends.
+ * Returns a free loopback port that no other call returns, even in another test process. To reserve the port, this OS
+ * process listens on the next higher port until it exits.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
@@ -22,7 +23,7 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** Null when somebody else listens there. */
+/** Resolves to null if the port is in use. */
 function listen(port: number): Promise<Server | null> {
   return new Promise((resolve, reject) => {
     const server = createServer();

@@ -14,7 +14,7 @@ function findPgBouncer(): string | undefined {
   return ['pgbouncer', '/usr/sbin/pgbouncer'].find((path) => spawnSync(path, ['--version']).status === 0);
 }
 
-/** For the `skip` option of a test. */
+/** The `skip` option of a test that needs Postgres and PgBouncer. */
 export function skipWithoutPostgres(): string | false {
   if ((findPrograms() !== undefined && findPgBouncer() !== undefined) || process.env['CI'] === 'true') return false;
   return 'Postgres or PgBouncer is not installed (with CI=true this is a failure)';

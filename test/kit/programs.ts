@@ -1,32 +1,26 @@
-/**
- * Other programs that a test starts: nodes of ours, Erlang nodes. Each is killed at the end of its test, whatever
- * happens.
- */
+/** Starts child processes, such as quorate and Erlang nodes, and kills them when the test ends for any reason. */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { after, type TestContext } from 'node:test';
 import { skipWithoutErl } from './erl.ts';
 import { testProgram } from './package.ts';
 import { deadlineExceeded, until } from './wait.ts';
 
-/** Whose end is the end of a program: a test, or `WHOLE_FILE`. */
+/** The scope that determines when a child process is killed: a test, or `WHOLE_FILE`. */
 export interface Owner {
   after(fn: () => unknown): void;
   readonly signal: AbortSignal;
 }
 
-/** For a program that all tests of a file share, and that is started outside of them. */
+/** The owner of a child process that is started outside any test and shared by all tests of a file. */
 export const WHOLE_FILE: Owner = { after, signal: new AbortController().signal };
 
 export interface Program {
   readonly child: ChildProcess;
-  /** All that it has printed so far, both streams. */
+  /** Returns everything that the program has printed to stdout and stderr so far. */
   output(): string;
-  /**
-   * Resolves when it has printed a line that matches; rejects, with what it printed, when it ends first or the time is
-   * up.
-   */
+  /** Resolves when the output matches. Rejects, with the output, if the program exits or the timeout expires first. */
   printed(pattern: RegExp, timeoutMs?: number): Promise<RegExpExecArray>;
-  /** Resolves to its exit code, or the signal that ended it. */
+  /** Resolves to the exit code, or to the signal that killed the program. */
   ended(): Promise<number | string>;
   kill(signal?: NodeJS.Signals): void;
 }
@@ -37,8 +31,8 @@ const running: Set<ChildProcess> = new Set();
 process.on('exit', () => running.forEach(kill));
 
 /**
- * Kills the program when the test is over, also when one of the test's own clean-ups throws, for then Node skips the
- * rest of them. What the program has started itself may hold its streams open: nobody waits for those.
+ * Kills the child process when the test ends. It uses the test's signal because Node.js skips the remaining `after`
+ * hooks when one of them throws. The streams are destroyed because a grandchild process may keep them open.
  */
 export function endWithTest(test: Owner, child: ChildProcess): void {
   running.add(child);
@@ -112,7 +106,7 @@ export function startProgram(
   };
 }
 
-/** A node of ours in a program of its own: fixtures/node-program.ts. */
+/** Starts a quorate node in a child process that runs fixtures/node-program.ts. */
 export async function startNodeProgram(
   test: TestContext,
   options: {
@@ -120,7 +114,7 @@ export async function startNodeProgram(
     readonly cookie: string;
     readonly epmdPort: number;
     readonly threads?: number;
-    /** Of each thread. */
+    /** The memory limit of each thread. */
     readonly memoryLimitMb?: number;
   },
 ): Promise<Program> {
@@ -142,13 +136,13 @@ export interface ErlangOptions {
   readonly name: string;
   readonly cookie: string;
   readonly epmdPort: number;
-  /** Expressions that it evaluates; it goes on running afterwards. */
+  /** The expressions to evaluate. The node keeps running afterward. */
   readonly run: string;
-  /** More arguments for `erl`. */
+  /** Additional arguments for `erl`. */
   readonly more?: readonly string[];
 }
 
-/** An Erlang node. Its EPMD is the one that serves on `epmdPort`; none is started. */
+/** Starts an Erlang node. It uses the EPMD on `epmdPort` and does not start its own. */
 export function startErlang(test: TestContext, { name, cookie, epmdPort, run, more = [] }: ErlangOptions): Program {
   const args = ['-name', name, '-setcookie', cookie, '-start_epmd', 'false', '-noinput', ...more, '-eval', run];
   return startProgram(test, 'erl', args, { ERL_EPMD_PORT: String(epmdPort) });
@@ -165,14 +159,14 @@ export function loadModule(name: string, source: string): string {
   ok = file:del_dir_r(filename:dirname(${path})),`;
 }
 
-/** True when Erlang is there. Without it the test is skipped, with a message; in CI it fails. */
+/** Returns false and skips the test if Erlang is missing. With `CI=true` it returns true, so that the test fails. */
 export function hasErlang(test: TestContext): boolean {
   const missing = skipWithoutErl();
   if (missing !== false) test.skip(missing);
   return missing === false;
 }
 
-/** What a module of that text prints, in a program that can use up its file handles in a moment. */
+/** Runs the source text as a module with a limit of 1,000 file descriptors. Resolves to its output. */
 export async function runWithFewHandles(test: Owner, text: string): Promise<string> {
   const node = [process.execPath, '--input-type=module', '-e', text];
   const program = startProgram(test, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
@@ -184,12 +178,12 @@ function stateOf(pid: number | string | undefined): string {
   return spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout;
 }
 
-/** Those that have ended may be listed until somebody asks how. */
+/** Whether the OS process is running. A zombie, which `ps` lists until its parent reaps it, counts as dead. */
 export function isAlive(pid: string | undefined): boolean {
   return /^[^Z]/.test(stateOf(pid));
 }
 
-/** A SIGSTOP takes effect when one of its threads next gets a core: until then the others answer. */
+/** Pauses the OS process and waits until it has stopped. It can still respond for a moment after SIGSTOP is sent. */
 export async function freeze(child: ChildProcess): Promise<void> {
   child.kill('SIGSTOP');
   await until(() => stateOf(child.pid).startsWith('T'));

@@ -1,6 +1,6 @@
 /**
- * Real Redis servers, each with its append-only file in a folder of its own. Where there is none the tests are
- * skipped with a message, except in CI (`CI=true`), where they fail.
+ * Real Redis servers, each with an append-only file in its own directory. Without Redis, the tests are skipped, except
+ * with `CI=true`, where they fail.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,17 +16,17 @@ import { realEnv } from '../../runtime/internal.ts';
 import { startProgram, type Owner, type Program } from './programs.ts';
 import { freePort } from './ports.ts';
 
-/** `REDIS_SERVER` names another program that speaks as Redis does. */
+/** `REDIS_SERVER` selects another Redis-compatible server. */
 const PROGRAM = process.env['REDIS_SERVER'] ?? 'redis-server';
 const SAFE = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
 
-/** For the `skip` option of a test: false to run it, else why not. */
+/** The `skip` option of a test that needs Redis. */
 export function skipWithoutRedis(): string | false {
   if (isThere(PROGRAM) || process.env['CI'] === 'true') return false;
   return `there is no ${PROGRAM} on the path (with CI=true this is a failure)`;
 }
 
-/** Tested beside Redis where it is; not every CI can install it. */
+/** Valkey is tested only where it is installed, because not every CI environment can install it. */
 export const VALKEY = 'valkey-server';
 
 export function skipWithoutValkey(): string | false {
@@ -37,7 +37,7 @@ function isThere(program: string): boolean {
   return spawnSync(program, ['--version']).error === undefined;
 }
 
-/** A client that gives up at once what it cannot send, and looks again soon. */
+/** A client that rejects commands while it is disconnected and reconnects quickly. */
 export type Client = redis.RedisClientType;
 
 async function connect(port: number): Promise<Client> {
@@ -98,7 +98,7 @@ export class RedisServerProgram {
     return client;
   }
 
-  /** It stands still, and its connections stay. */
+  /** Pauses the server. Its connections stay open. */
   freeze(): void {
     this.#program.kill('SIGSTOP');
   }
@@ -112,7 +112,7 @@ export class RedisServerProgram {
     await this.#program.ended();
   }
 
-  /** What it had on its disk is gone. */
+  /** Deletes the server's persisted data. */
   loseFiles(): void {
     rmSync(join(this.#folder, 'appendonlydir'), { recursive: true, force: true, maxRetries: 10 });
   }
@@ -124,17 +124,17 @@ export function startServers(test: Owner, count = 3, name?: string): Promise<Red
 
 export interface Instance {
   readonly backend: RedisBackend;
-  /** What the backend has told its host. */
+  /** The warnings and data losses that the backend has reported to its host. */
   readonly reported: { readonly warnings: string[]; dataLosses: number };
 }
 
 export interface InstanceOptions {
-  /** The package that is installed. */
+  /** The client package that appears to be installed, or null for none. */
   readonly client?: 'redis' | 'ioredis' | null;
   readonly namespace?: string;
 }
 
-/** Opens a backend, which is closed with the test. */
+/** Opens a backend, which is closed after the test. */
 export async function openInstance(
   test: TestContext,
   urls: readonly string[],

@@ -1,4 +1,4 @@
-/** A thread's scheduler of its own for a test, with nothing outside of it. */
+/** A standalone scheduler for tests that need processes but no node, threads or network. */
 import { realEnv } from '../../runtime/env.ts';
 import { runProcess } from '../../runtime/process/run.ts';
 import { createScheduler } from '../../runtime/process/process.ts';
@@ -10,7 +10,7 @@ export function createTestScheduler(): Scheduler {
   return createScheduler({ nodeName: nameAtom('test@nohost'), creation: 7, env: realEnv });
 }
 
-/** Runs the body of a test in a process; the test fails when the body does. */
+/** Wraps a test body so that it runs in a process. The test fails if the body throws. */
 export function inProcess(fn: (self: Self, scheduler: Scheduler) => Promise<void>): () => Promise<void> {
   return async () => {
     const scheduler = createTestScheduler();

@@ -1,4 +1,4 @@
-/** OpenTelemetry as an application sets it up, with spans that a test can look at. */
+/** Sets up OpenTelemetry as an application would, and collects the spans for assertions. */
 import * as api from '@opentelemetry/api';
 import {
   InMemorySpanExporter,
@@ -7,7 +7,7 @@ import {
   type ReadableSpan,
 } from '@opentelemetry/sdk-trace-node';
 
-/** A span as its parents tell of it: `name < name of its parent < ...`. */
+/** The fields of a span that tests check. */
 export interface Seen {
   readonly id: string;
   readonly parent: string | null;
@@ -15,7 +15,7 @@ export interface Seen {
   readonly name: string;
   readonly kind: string;
   readonly error: string | null;
-  /** Of what is its own, not of the conventions. */
+  /** The `quorate.key` attribute. */
   readonly key: unknown;
 }
 
@@ -32,14 +32,14 @@ export function seen(span: ReadableSpan): Seen {
   };
 }
 
-/** Every span that this thread ends, from now on. */
+/** Collects every span that ends on this thread from now on. */
 export function collectSpans(): InMemorySpanExporter {
   const exporter = new InMemorySpanExporter();
   new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
   return exporter;
 }
 
-/** `KIND name < KIND name of its parent ...`, in alphabetical order; a parent that is missing is `?`. */
+/** Formats each span with its ancestors as `KIND name < KIND parent ...`, sorted. A missing parent is shown as `?`. */
 export function linesOf(spans: readonly Seen[]): string[] {
   const byId = new Map(spans.map((span) => [span.id, span]));
   const lineOf = ({ kind, name, parent, error }: Seen): string => {

@@ -1,6 +1,6 @@
 /**
- * An attack on a node while a well-behaved one goes on talking to it: nobody but the attacker is harmed, and memory
- * stays bounded.
+ * Attacks a node while a well-behaved node keeps pinging it. The well-behaved node must be unaffected, and the victim's
+ * memory must stay bounded.
  */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
@@ -8,10 +8,10 @@ import type { LocalNode, NodeOptions } from '../../runtime/index.ts';
 import { memoryOf, startGood, startPinging, startVictim, type Victim } from './wire.ts';
 
 const MB = 1_000_000;
-/** Of a ping; on a machine with much else to do seconds are nothing special. */
+/** The longest acceptable ping. A ping can take seconds on a heavily loaded machine. */
 const SLOWEST_MS = 30_000;
 
-/** Runs an attack while a good node pings; checks that it is unharmed, and that memory has grown by at most so much. */
+/** Runs the attack. Asserts that all pings succeed and that the victim's memory grows by less than `grownMax` bytes. */
 export async function underAttack(
   t: TestContext,
   options: {
@@ -42,6 +42,6 @@ export async function underAttack(
   t.diagnostic(
     `memory grew by ${(grown / MB).toFixed(1)} MB; ${took.length} pings, the slowest took ${slowest.toFixed(0)} ms`,
   );
-  assert.ok(grown < grownMax, `memory grew by ${(grown / MB).toFixed(1)} MB, at most ${grownMax / MB} are right`);
+  assert.ok(grown < grownMax, `memory grew by ${(grown / MB).toFixed(1)} MB, but the limit is ${grownMax / MB} MB`);
   assert.ok(took.length > 0 && slowest < SLOWEST_MS, `a ping took ${slowest} ms`);
 }

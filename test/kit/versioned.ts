@@ -1,13 +1,13 @@
-/** A register whose writes name the version that they replace, made of change functions as Gryadka's tests have it. */
+/** A register with compare-and-set on a version number, built from change functions as in Gryadka's tests. */
 import { CASPaxos, type RegisterOptions } from '../../kv/index.ts';
 
-/** `ver` counts the writes, 0 and `val` null before the first. */
+/** `ver` counts the writes. Before the first write, `ver` is 0 and `val` is null. */
 export interface Versioned<T> {
   readonly ver: number;
   readonly val: T | null;
 }
 
-/** Another version was there than the one to be replaced; nothing was written. */
+/** The register did not have the expected version, so nothing was written. */
 export class VersionConflict<T> extends Error {
   readonly current: Versioned<T>;
   constructor(current: Versioned<T>) {
@@ -20,7 +20,7 @@ export function readVersioned<T>(key: unknown, options: RegisterOptions = {}): P
   return CASPaxos.changeQuery<Versioned<T>, Versioned<T>>(key, (pair) => pair, pairOf, options);
 }
 
-/** Resolves to the new pair. Rejects with VersionConflict. */
+/** Resolves to the new version and value. Rejects with `VersionConflict` if the current version is not `ver`. */
 export function writeVersioned<T>(
   key: unknown,
   ver: number,

@@ -1,4 +1,4 @@
-/** Waiting on real time, with a deadline. */
+/** Helpers that wait in real time, with a deadline. */
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** The code of the error that a test gets when it has waited too long. See tooling/retries.ts. */
@@ -25,13 +25,13 @@ export async function until(
 }
 
 /**
- * What the promise gives; rejects when a timer of so many milliseconds, set now, ends first. For what must not take
- * longer than something else would: a busy machine holds up the timer as well.
+ * Settles like the promise, but rejects if a timer of `timerMs`, started now, fires first. This is more robust than
+ * measuring the elapsed time, because a busy machine delays the timer too.
  */
 export function beforeTimer<T>(timerMs: number, promise: Promise<T>): Promise<T> {
   const controller = new AbortController();
   const late = delay(timerMs, undefined, { signal: controller.signal }).then(() => {
-    throw new Error(`a timer of ${timerMs} ms was faster`);
+    throw new Error(`The promise did not settle before a timer of ${timerMs} ms fired`);
   });
   return Promise.race([promise, late]).finally(() => controller.abort());
 }

@@ -1,6 +1,6 @@
 /**
- * A node under attack: a program of its own, a well-behaved node that goes on talking to it, and peers by hand that do
- * not behave.
+ * The parties in tests of hostile peers: a victim node in a child process, a well-behaved node that keeps talking to
+ * it, and hand-written peers that violate the protocol.
  */
 import assert from 'node:assert/strict';
 import { createConnection, type Socket } from 'node:net';
@@ -48,7 +48,7 @@ export async function startGood(t: TestContext, victim: Victim, options: NodeOpt
   return node;
 }
 
-/** Asks one of the victim's processes; resolves to the answer. */
+/** Sends a request to a registered process of the victim and resolves to the reply. */
 export function ask(node: LocalNode, name: string, ...request: readonly unknown[]): Promise<unknown> {
   return node.run((self) => {
     self.send(tuple(atom(name), atom(VICTIM)), tuple(self.pid, ...request));
@@ -61,11 +61,11 @@ export async function memoryOf(node: LocalNode): Promise<number> {
 }
 
 export interface Pinging {
-  /** Ends it; gives how long the answers took, in ms, sorted. Fails when the connection was ever lost. */
+  /** Stops pinging and resolves to the sorted round-trip times in ms. Rejects if the connection was ever lost. */
   stop(): Promise<readonly number[]>;
 }
 
-/** Sends a small message to the victim's `echo` every few milliseconds, one after the other. */
+/** Sends a small message to the victim's `echo` process every few milliseconds, one at a time. */
 export function startPinging(node: LocalNode, pauseMs = 5, target: string = VICTIM): Pinging {
   const lost: string[] = [];
   node.on('nodedown', (name, reason) => {
@@ -93,7 +93,7 @@ export function startPinging(node: LocalNode, pauseMs = 5, target: string = VICT
   };
 }
 
-/** A peer by hand over TCP whose socket is in the test's hands. */
+/** A hand-written TCP peer that exposes its socket to the test. */
 export class Attacker {
   readonly name: string;
   readonly peer: RawPeer;
@@ -117,7 +117,7 @@ export class Attacker {
     return this.peer.closed !== null;
   }
 
-  /** Comes through the handshake. */
+  /** Connects to the victim and completes the handshake. */
   static async proved(t: TestContext, name: string, victim: Victim): Promise<Attacker> {
     const attacker = new Attacker(t, name, victim.port, (peer) => peer.name(name));
     await until(() => attacker.peer.received.some((body) => body[0] === 0x4e), 'the challenge');
@@ -135,7 +135,7 @@ export class Attacker {
   }
 }
 
-/** A frame body with header: a control message, and raw bytes for a payload. */
+/** Builds a frame body from a distribution header, a control message and a raw payload. */
 export function frameOf(signal: Signal, payload: Uint8Array | null): Uint8Array {
   const writer = new TermWriter();
   for (const byte of [131, 68, 0]) writer.u8(byte);
@@ -144,7 +144,7 @@ export function frameOf(signal: Signal, payload: Uint8Array | null): Uint8Array 
   return writer.copy();
 }
 
-/** As frames follow each other on the wire. */
+/** Prefixes a frame body with its 32-bit length, as on the wire. */
 export function withLength32(body: Uint8Array): Uint8Array {
   const length = Buffer.alloc(4);
   length.writeUInt32BE(body.length);

@@ -1,6 +1,6 @@
 /**
- * An agent of the interoperability contract: answers `{From, Ref, Op}` with `{Ref, Result}`, and keeps every other
- * message in its log.
+ * The agent of the interoperability contract (see README.md). It replies to `{From, Ref, Op}` with `{Ref, Result}` and
+ * appends every other message to its log.
  */
 import { Atom, atom, hasCode, isTuple, Pid, Ref, tuple, type LocalNode, type Self } from '../../../runtime/index.ts';
 import { CallError } from '../../../supervisors/index.ts';
@@ -13,7 +13,7 @@ const BADARG = atom('badarg');
 const BADOP = tuple(ERROR, atom('badop'));
 const FEATURES = [atom('gen_server'), atom('spawn'), atom('lossless')];
 
-/** An op's answer; `NO_ANSWER` when the contract says that none is given. */
+/** The result of an operation. */
 type Answer = unknown;
 
 export class Agent {
@@ -41,7 +41,7 @@ export class Agent {
     this.#self.send(from, tuple(ref, answer));
   }
 
-  /** Ops that are an atom. */
+  /** Handles the operations that are an atom. */
   async #plain(name: string): Promise<Answer> {
     switch (name) {
       case 'ping':
@@ -70,7 +70,7 @@ export class Agent {
     }
   }
 
-  /** Ops that are a tuple. An argument that cannot be taken is `{error, badarg}`. */
+  /** Handles the operations that are a tuple. An invalid argument results in `{error, badarg}`. */
   async #operation(op: unknown): Promise<Answer> {
     if (!isTuple(op) || !(op[0] instanceof Atom)) return BADOP;
     const [what, ...args] = op as readonly [Atom, ...unknown[]];
@@ -160,7 +160,7 @@ export class Agent {
   }
 }
 
-/** Starts an agent with an empty log, linked to nobody. */
+/** Starts an unlinked agent with an empty log. */
 export function startAgent(node: LocalNode, name?: string): Pid {
   return node.spawn((self) => new Agent(self, node).run(), {
     implicitSelf: false,

@@ -1,7 +1,7 @@
 /**
- * The node under test of the interoperability contract: a process `conformance` that is an agent, a server
- * `conformance_gs`, and the function `conformance:child/0` that other nodes may start. Prints `ready NAME` and runs
- * until its standard input closes or it is killed.
+ * The node under test in the interoperability contract (see README.md). It runs an agent named `conformance` and a
+ * server named `conformance_gs`, and lets other nodes spawn `conformance:child/0`. It prints `ready NAME` and runs
+ * until its standard input closes.
  *
  *   npm run -s conformance -- responder --name N --cookie C [--threads T] [--ticktime MS] [--visible]
  */
@@ -14,7 +14,7 @@ const OPTIONS = {
   name: { type: 'string' },
   cookie: { type: 'string' },
   threads: { type: 'string', default: '1' },
-  /** As everywhere in the contract: the same on all nodes. */
+  /** The tick time must be the same on all nodes. */
   ticktime: { type: 'string', default: '60000' },
   visible: { type: 'boolean', default: false },
 } as const;
@@ -50,7 +50,7 @@ async function startResponder(options: ResponderOptions): Promise<LocalNode> {
     keepFloats: true,
     modules: {
       conformance: { child: (self: Self): Promise<void> => new Agent(self, node).run() },
-      // For remote calls: what a host application might register.
+      // Functions for the tests of remote calls, registered as an application would register them.
       host: {
         add: (_self: Self, a: number, b: number) => a + b,
         fail: () => {

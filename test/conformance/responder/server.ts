@@ -1,6 +1,6 @@
 /**
- * The server of the interoperability contract: `echo`, `delay` (which holds up nobody), `notes`, `crash`, and the cast
- * `note`.
+ * The server of the interoperability contract (see README.md). It handles the calls `echo`, `delay`, `notes` and
+ * `crash`, and the cast `note`. A `delay` does not block other calls.
  */
 import { Atom, atom, isTuple, type Self } from '../../../runtime/index.ts';
 import {
@@ -49,7 +49,7 @@ async function answerLater(self: Self, from: From, delayMs: number, answer: unkn
   replyTo(self, from, answer);
 }
 
-/** Starts a server that is linked to nobody. */
+/** Starts an unlinked server. */
 export async function startServer(self: Self, name?: string): Promise<Pid> {
   return ConformanceServer.start(undefined, { self, ...(name === undefined ? {} : { name }) });
 }

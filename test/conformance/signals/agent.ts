@@ -1,6 +1,6 @@
 /**
- * The kit's agent: a process that takes only requests of the driver, performs them one at a time, and leaves every
- * other message in its mailbox until it is told to drain it. What an operation does is in `operations.ts`.
+ * The agent of the signals kit. It performs the driver's requests one at a time and leaves all other messages in its
+ * mailbox until the driver requests a `drain`. The operations are implemented in `operations.ts`.
  */
 import { type Atom, atom, isTuple, Pid, Ref, type Self, tuple } from '../../../runtime/index.ts';
 import { ProcessError } from '../../../runtime/internal.ts';
@@ -12,7 +12,7 @@ import { describeRaised, exactReason, perform } from './operations.ts';
 import { requestAgent, spawnAgent } from './spawning.ts';
 import { BORN, FACTORY, isBornOk, isOperation, REPLY, VARIABLE, type Arguments, type Then } from './protocol.ts';
 
-/** Values that earlier operations of the same agent made, by `kind name`. */
+/** The pids and references that earlier operations of this agent returned, keyed by `kind name`. */
 type Bound = ReadonlyMap<string, unknown>;
 
 const VALUE = atom('value');
@@ -24,8 +24,7 @@ const BURST = atom('burst');
 const OK = atom('ok');
 
 /**
- * The function of an agent, `conf_agent:init/3`. `threads`: over how many worker threads it spreads those it starts
- * itself.
+ * The body of an agent, `conf_agent:init/3`. The agent spreads the agents that it spawns over `threads` worker threads.
  */
 export async function init(self: Self, name: string, trapExit: boolean, then: Then, threads?: number): Promise<void> {
   if (threads !== undefined) spreadOver(threads, pidThread(self.pid));
@@ -43,7 +42,7 @@ export async function init(self: Self, name: string, trapExit: boolean, then: Th
   }
 }
 
-/** The four ways an agent can end its own life. */
+/** Ends the agent by returning, exiting, raising an error or throwing. */
 function finish(self: Self, then: Then): void {
   if (!isTuple(then)) return;
   const [how, reason] = then as readonly [Atom, unknown];
@@ -52,7 +51,7 @@ function finish(self: Self, then: Then): void {
   throw reason;
 }
 
-/** The result for the driver, or undefined when the agent has to end by returning. */
+/** Resolves to the result for the driver, or to undefined if the agent must end by returning. */
 async function execute(
   self: Self,
   [operation, args]: readonly [Atom, Arguments],
@@ -93,7 +92,7 @@ async function executeAll(
 async function attempt(self: Self, operation: string, args: Arguments, bound: Map<string, unknown>): Promise<unknown> {
   try {
     const made = begin(self, operation, args);
-    // Awaiting what is there already would let other processes run in the middle of a seq.
+    // Awaiting a synchronous result would let other processes run in the middle of a `seq`.
     const value = made instanceof Promise ? await made : made;
     remember(args, value, bound);
     return tuple(VALUE, value);
@@ -112,7 +111,7 @@ function burst(self: Self, args: Arguments): unknown {
   try {
     for (let i = 1; i <= (args['count'] as number); i++) self.send(args['to'] as Pid, tuple(BURST, i));
   } catch (error) {
-    // Uncaught, an error of our API is an object in the exit reason; one of Erlang's is an atom.
+    // An uncaught error of our API would appear in the exit reason as an object, whereas Erlang has an atom there.
     throw new ProcessError(describeRaised(error)[1]);
   }
   if (!('then' in args)) return tuple(VALUE, OK);
@@ -137,7 +136,7 @@ function remember(args: Arguments, value: unknown, bound: Map<string, unknown>):
   else if (value instanceof Ref) bound.set(`ref ${String(as)}`, value);
 }
 
-/** Puts values in the place of `{'$var', Kind, Name}`, at any depth. */
+/** Replaces every `{'$var', Kind, Name}` in the term with its bound value. */
 function substitute(term: unknown, bound: Bound): unknown {
   if (isTuple(term)) {
     if (term[0] === VARIABLE && term.length === 3) return bound.get(`${String(term[1])} ${String(term[2])}`);

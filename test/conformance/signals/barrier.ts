@@ -1,7 +1,8 @@
 /**
- * Waits until what was on its way in this node has arrived. Signals are ordered per pair of threads and per connection,
- * so a message sent over each way and back says that all before it is through: every thread to every other one, then
- * every connected node. What these signals set off in turn is met by passing again.
+ * A barrier that waits until the signals in flight on this node have been delivered. Signals are ordered per pair of
+ * threads and per connection, so a round trip over a path proves that all earlier signals on it have arrived. The
+ * barrier pings between all pairs of threads, then pings every connected node. It then pings between the threads again,
+ * to cover the signals that the first ones triggered.
  */
 import { atom, isTagged, type Atom, type LocalNode, type Pid, type Self, tuple } from '../../../runtime/index.ts';
 import { FACTORY, ME, WHOAMI } from './protocol.ts';
@@ -10,23 +11,23 @@ const PING = atom('$conf_ping');
 const PONG = atom('$conf_pong');
 const ROUND = atom('$conf_round');
 const ROUND_OK = atom('$conf_round_ok');
-/** How long a connected node may take to answer; one that goes away meanwhile is not waited for. */
+/** How long the barrier waits for a connected node. It stops waiting when the node disconnects. */
 const NODE_PATIENCE_MS = 3000;
 const LOOK_AGAIN_MS = 5;
 
 const echoUrl = new URL('./barrier.js', import.meta.url).href;
 
 let localNode: LocalNode | null = null;
-/** The echo of each thread of this node. */
+/** The echo process of each thread of this node. */
 let echoes: readonly Pid[] = [];
 let rounds = 0;
 
-/** The node of this program: it tells whom it is connecting to. */
+/** Sets the local node, which the barrier asks for pending connection attempts. */
 export function useNode(node: LocalNode): void {
   localNode = node;
 }
 
-/** Starts what the barrier needs on each of the node's threads. */
+/** Starts an echo process on each of the node's threads. */
 export async function startEchoes(self: Self, threads: number): Promise<void> {
   const started: Pid[] = [];
   for (let thread = 0; thread <= threads; thread++) started.push(await self.spawn(echoUrl, 'echo', [], { thread }));
@@ -37,7 +38,7 @@ export function isEcho(pid: Pid): boolean {
   return echoes.some((echo) => echo.equals(pid));
 }
 
-/** Answers pings, and on request pings all others before it answers. */
+/** Replies to pings. On a `ROUND` request, it pings all echo processes before it replies. */
 export async function echo(self: Self): Promise<void> {
   for (;;) {
     const message = await self.receive();
@@ -51,7 +52,7 @@ export async function echo(self: Self): Promise<void> {
   }
 }
 
-/** Others ask too while this one waits. */
+/** Waits for the pongs of a round. It keeps replying to pings, because the other echo processes are waiting too. */
 async function collect(self: Self, wanted: number, round: number): Promise<void> {
   const isExchange = (message: unknown): message is readonly unknown[] =>
     isTagged(message, PING, 3) || (isTagged(message, PONG, 2) && message[1] === round);
@@ -62,7 +63,7 @@ async function collect(self: Self, wanted: number, round: number): Promise<void>
   }
 }
 
-/** Passes when everything sent before, by anybody in this node, has arrived in it or at a node that is connected. */
+/** Resolves when all signals sent earlier on this node have arrived, here or on a connected node. */
 export async function passBarrier(self: Self): Promise<void> {
   await passThreads(self);
   await connectionsSettled(self);
@@ -70,7 +71,7 @@ export async function passBarrier(self: Self): Promise<void> {
   await passThreads(self);
 }
 
-/** Until no connection is being made. */
+/** Waits until no connection attempt is in progress. */
 async function connectionsSettled(self: Self): Promise<void> {
   for (let waitedMs = 0; waitedMs < NODE_PATIENCE_MS; waitedMs += LOOK_AGAIN_MS) {
     if (localNode === null || (await localNode.connecting()).length === 0) return;
@@ -87,7 +88,7 @@ async function passThreads(self: Self): Promise<void> {
   }
 }
 
-/** Never connects: a node that is not connected any more has nothing to say. */
+/** Pings the factory of a node. It never opens a connection, because a disconnected node has no signals in flight. */
 async function passNode(self: Self, node: Atom): Promise<void> {
   rounds += 1;
   const seq = rounds;

@@ -1,27 +1,27 @@
 /**
- * The nodes that scenarios run on, as the driver sees them: n1, where it runs itself, and others that it can start and
- * kill. How they come into being is the placement's business.
+ * The driver's view of the nodes of a scenario. The driver runs on n1 and can start and kill the other nodes.
+ * `placements.ts` implements this interface.
  */
 import { type Atom, atom, type LocalNode } from '../../../runtime/index.ts';
 
 export interface Cluster {
-  /** n1. */
+  /** The node n1. */
   readonly node: LocalNode;
   /**
-   * Whether all nodes are ours: then what they say about themselves is exact, and nothing has to be waited for by the
-   * clock.
+   * True if all nodes are quorate nodes. They report their state only after a barrier, so the driver does not need to
+   * sleep before it polls them.
    */
   readonly isExact: boolean;
   readonly running: ReadonlySet<string>;
-  /** A name of the kit as that of a node; the same for names that are no node's. */
+  /** Converts a node name in the kit to a full node name, whether or not that node exists. */
   nodeName(name: string): Atom;
-  /** Starts a node other than n1. Resolves when its process runs; it may not be reachable yet. */
+  /** Starts a node other than n1. The node may not be reachable yet when the promise resolves. */
   start(name: string): Promise<void>;
-  /** Kills a node, as `kill -9` does. Resolves when its process is gone. */
+  /** Kills a node with SIGKILL. Resolves when its OS process has exited. */
   kill(name: string): Promise<void>;
 }
 
-/** `n2` is `cf_n2_TAG@127.0.0.1`. */
+/** Converts between the kit's node names and full node names: `n2` becomes `cf_n2_TAG@127.0.0.1`. */
 export function clusterNames(tag: string): { nodeName(name: string): Atom; nameOf(node: Atom): string | undefined } {
   const form = new RegExp(`^cf_(.+)_${tag}@127\\.0\\.0\\.1$`);
   return {

@@ -1,7 +1,7 @@
 /**
- * The kit's driver: performs a scenario one step at a time, lets everything settle after each, and writes down what
- * happened. It is a process of n1 and speaks with factories and agents by the kit's protocol, wherever and of whatever
- * kind they are.
+ * The driver of the signals kit. It performs a scenario one step at a time, lets the cluster settle after each step,
+ * and records the results. It is a process on n1 and uses only the kit's protocol, so the factories and agents may run
+ * on quorate or Erlang nodes.
  */
 import { type Atom, atom, isDown, isTagged, isTuple, Pid, Ref, tuple, type Self } from '../../../runtime/index.ts';
 import { describeTerm } from '../../../runtime/internal.ts';
@@ -12,11 +12,11 @@ import { FACTORY, ME, OPERATION, QUERY, REPLY, RESET, RESET_OK, SPAWN, SPAWNED, 
 import type { Result, Scenario, Step, Trace } from './scenario.ts';
 import { Names, type Json, type Lookup } from './terms.ts';
 
-/** What an agent answered, or what became of it instead: `died`, `dead`, `unreachable`, `timeout`. */
+/** An agent's reply, or the reason why there is none: `died`, `dead`, `unreachable` or `timeout`. */
 type Answer = readonly unknown[] | string;
 
 const ANSWER_MS = 5000;
-/** After its connection was lost an agent may still answer over a new one. */
+/** After a connection is lost, an agent may still reply over a new connection. */
 const LATE_ANSWER_MS = 1500;
 const POLLS_MAX = 60;
 const NODE_STOPPED = atom('$node_stopped');
@@ -31,7 +31,7 @@ export class Driver {
   readonly #exits = new Map<string, unknown>();
   readonly #hidden = new Set<string>();
   readonly #stopped = new Set<string>();
-  /** Whether a node cannot be reached now, so that attempts to connect have to fail first. */
+  /** True if some node may be unreachable, so that settling must wait for connection attempts to fail. */
   #unreachable = false;
   #seq = 0;
 
@@ -68,7 +68,7 @@ export class Driver {
     return this.#cluster.nodeName(name);
   };
 
-  // Before and after
+  // Setup and teardown
 
   async #prepare(): Promise<void> {
     const { node, running } = this.#cluster;
@@ -84,9 +84,7 @@ export class Driver {
     }
   }
 
-  /**
-   * A node that the scenario does not know must not be around; if there is only one it is enough to be disconnected.
-   */
+  /** Removes a node that the scenario does not use. For a single-node scenario, disconnecting it is enough. */
   async #leaveOut(name: string): Promise<void> {
     if (this.#scenario.nodes.length > 1) await this.#killNode(name);
     else await this.#disconnect(name);
@@ -106,7 +104,7 @@ export class Driver {
     });
   }
 
-  /** Every node that still runs is reachable again, so that the last drain sees all mailboxes. */
+  /** Reconnects every running node, so that the final drain reaches all mailboxes. */
   async #rejoin(): Promise<void> {
     for (const name of this.#scenario.nodes) {
       if (name === 'n1' || this.#stopped.has(name)) continue;
@@ -187,7 +185,7 @@ export class Driver {
   async #disconnect(name: string): Promise<boolean> {
     const was = await this.#cluster.node.disconnect(this.#cluster.nodeName(name));
     await this.#until(() => !this.#isConnected(name));
-    // The other side has to notice, and cannot be asked.
+    // The other node needs time to notice, and asking it would reconnect.
     await this.#pause(this.#cluster.isExact ? 25 : 100);
     return was;
   }
@@ -234,7 +232,7 @@ export class Driver {
     return late === null ? 'unreachable' : (late[2] as readonly unknown[]);
   }
 
-  /** Gives the names of a step to what its results made. */
+  /** Binds the names in a step to the pids and references that the step returned. */
   #learn(operation: Operation, answer: Answer): void {
     if (isTagged(answer, atom('seq'))) {
       for (const [i, result] of (answer[1] as Answer[]).entries()) this.#learn(operation.ops[i] as Operation, result);
@@ -263,7 +261,7 @@ export class Driver {
     }
   }
 
-  /** What has no order of its own is sorted, and who only observes is left out. */
+  /** Encodes a result. It sorts unordered lists and omits the processes of the test harness. */
   #value(op: string, value: unknown): Json {
     if (op === 'process_info' && isTuple(value) && Array.isArray(value[1])) {
       const [item, list] = value as readonly [Atom, readonly unknown[]];
@@ -283,8 +281,9 @@ export class Driver {
   // Settling
 
   /**
-   * Until two looks in a row see the same. Our own nodes look when everything on its way has arrived (`barrier.ts`);
-   * where nodes of OTP take part, time has to pass: longer when an attempt to connect may have to fail first.
+   * Polls until two consecutive polls return the same state. A quorate node replies only after the signals in flight
+   * have arrived (see `barrier.ts`). With Erlang nodes the driver has to sleep instead, and it sleeps longer if a
+   * connection attempt may have to fail first.
    */
   async #settle(): Promise<void> {
     const { isExact } = this.#cluster;
@@ -300,7 +299,7 @@ export class Driver {
     }
   }
 
-  /** Looks at every node that is connected; asking another one would connect it. */
+  /** Queries the state of every connected node. A query to any other node would connect it. */
   async #poll(): Promise<string> {
     const seen: string[] = [];
     for (const name of this.#scenario.nodes) {
@@ -351,7 +350,7 @@ export class Driver {
       if (await condition()) return;
       await this.#pause(10);
     }
-    throw new Error(`${this.#scenario.name}: a condition never became true`);
+    throw new Error(`${this.#scenario.name}: timed out waiting for a node or an agent`);
   }
 
   async #pause(ms: number): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Steps as they are in the file -> operations as they are sent to the agents: `{Op, Args}`. Within `seq` a name that an
- * earlier operation of the same seq gives a value to goes as `{'$var', Kind, Name}`; the agent knows it then.
+ * Converts the steps of a scenario file to the `{Op, Args}` terms that the agents receive. Within a `seq`, a name that
+ * an earlier operation of that `seq` binds is sent as `{'$var', Kind, Name}`, and the agent resolves it.
  */
 import { atom, type Atom, tuple } from '../../../runtime/index.ts';
 import { struct } from '../../../runtime/erlang/index.ts';
@@ -12,7 +12,7 @@ export interface Operation {
   readonly args: Arguments;
   /** The operations of a `seq`. */
   readonly ops: readonly Operation[];
-  /** As sent. */
+  /** The term that is sent to the agent. */
   readonly term: readonly [Atom, Arguments];
 }
 
@@ -83,7 +83,7 @@ function encodeSeq(steps: readonly Fields[], lookup: Lookup): Operation[] {
   });
 }
 
-/** What an operation gives a name to, as far as its own result tells. */
+/** Returns the names that an operation binds to the values in its result. */
 export function namesMade({ op, args }: Operation): readonly (readonly [Kind, string])[] {
   const { as, monitor } = args as { as?: string; monitor?: string };
   if (as === undefined) return [];

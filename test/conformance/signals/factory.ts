@@ -1,9 +1,9 @@
 /**
- * The kit's factory: one per node, registered as `conf_factory`. It starts the agents that a scenario begins with, and
- * watches every agent of its node, however it came into being, to remember how it ended.
+ * The factory of the signals kit, registered as `conf_factory` on each node. It starts the initial agents of a
+ * scenario, and it monitors every agent on its node to record the exit reasons.
  *
- * A factory of ours says how things stand only when all that moved in its node, and between it and the nodes it is
- * connected to, has arrived (`barrier.ts`): so the driver need not guess how long to wait.
+ * The factory replies to a query only after the signals in flight have arrived (see `barrier.ts`), so the driver does
+ * not have to guess how long to wait.
  */
 import {
   atom,
@@ -40,7 +40,7 @@ interface Known {
 
 const TAGS: readonly unknown[] = [WHOAMI, SPAWN, BORN, QUERY, RESET];
 
-/** Every other message waits: answers to a barrier are not for the loop. */
+/** Matches the messages for the factory's loop. Replies to a barrier stay in the mailbox. */
 function isForFactory(message: unknown): message is readonly unknown[] {
   return isTuple(message) && (TAGS.includes(message[0]) || isDown()(message));
 }
@@ -58,7 +58,7 @@ async function onMessage(self: Self, known: Known, message: readonly unknown[]):
     case WHOAMI:
       return self.send(from, tuple(ME, seq, self.pid));
     case SPAWN:
-      // It answers its agents while it starts one, so this must not be awaited.
+      // The factory must keep replying to its agents while it spawns one, so it does not await the spawn.
       void spawnFromFactory(self, name, init).then((pid) => self.send(from, tuple(SPAWNED, seq, pid)));
       return;
     case BORN: {
@@ -94,7 +94,7 @@ async function answerQuery(self: Self, known: Known, from: Pid, seq: unknown): P
   self.send(from, tuple(STATE, seq, alive, gone));
 }
 
-/** What the barrier brought: agents that were born or ended meanwhile. */
+/** Handles the messages about agents that started or exited during the barrier. */
 async function settleBirths(self: Self, known: Known): Promise<void> {
   const isNews = (message: unknown): message is readonly unknown[] =>
     isTagged(message, BORN) || isTagged(message, WHOAMI) || isDown()(message);
@@ -105,7 +105,7 @@ async function settleBirths(self: Self, known: Known): Promise<void> {
   }
 }
 
-/** The driver's own request may be under way to an agent that is about to end. */
+/** Returns an agent's mailbox without the driver's requests, one of which may reach an agent that is about to exit. */
 function mailOf(info: ProcessInfo): unknown[] {
   return info.messages.filter((message) => !isTagged(message, atom('$conf_op')));
 }

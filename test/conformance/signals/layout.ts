@@ -1,10 +1,8 @@
-/**
- * On which thread of its node the next agent goes: on each worker thread in turn, or on thread 0 when there are none.
- */
+/** Assigns agents to the worker threads in round-robin order, or to thread 0 if the node has no workers. */
 
 const layout = { threads: 0, next: 0 };
 
-/** The worker threads that agents started from this thread are spread over, and the one that was used last. */
+/** Sets the number of worker threads, and the thread that was used last, for agents spawned from this thread. */
 export function spreadOver(threads: number, last: number = 0): void {
   layout.threads = threads;
   layout.next = last;

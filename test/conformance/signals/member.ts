@@ -1,6 +1,6 @@
 /**
- * A node of ours in a cluster of the kit: started with a factory, the agent as a module that others may start, and
- * echoes for the barrier.
+ * Starts a quorate node for the signals kit, with a factory, the agent module for remote spawns, and the echo processes
+ * of the barrier.
  */
 import { LocalNode, type Self } from '../../../runtime/index.ts';
 import { init } from './agent.ts';
@@ -12,7 +12,7 @@ import { AGENT_MODULE, FACTORY, INIT } from './protocol.ts';
 export interface MemberOptions {
   readonly name: string;
   readonly cookie: string;
-  /** Worker threads, over which agents are spread; 0: they share the one thread there is. */
+  /** The number of worker threads to spread the agents over. With 0, all agents run on the main thread. */
   readonly threads: number;
   readonly epmdPort: number;
 }

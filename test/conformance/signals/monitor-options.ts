@@ -1,8 +1,8 @@
-/** Options of monitors and aliases in the kit's words and in ours. */
+/** Converts the kit's monitor and alias options to those of our API. */
 import type { AliasMode, Atom, MonitorOptions } from '../../../runtime/index.ts';
 import type { Arguments } from './protocol.ts';
 
-/** The options of a monitor from `[{tag, Term}, {alias, Mode}]`. */
+/** Converts `[{tag, Term}, {alias, Mode}]` to monitor options. */
 export function monitorOptions(args: Arguments): MonitorOptions {
   const options: { tag?: unknown; alias?: MonitorOptions['alias'] } = {};
   for (const [option, value] of (args['monitor_opts'] ?? []) as readonly (readonly [Atom, unknown])[]) {
@@ -12,7 +12,7 @@ export function monitorOptions(args: Arguments): MonitorOptions {
   return options as MonitorOptions;
 }
 
-/** `reply_demonitor` is `replyDemonitor`. */
+/** Converts a mode to camel case: `reply_demonitor` becomes `replyDemonitor`. */
 export function aliasMode(mode: Atom): AliasMode {
   return mode.name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase()) as AliasMode;
 }

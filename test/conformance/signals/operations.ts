@@ -1,6 +1,6 @@
 /**
- * What an agent can be told to do, in terms of `Self`. Our API takes strings where Erlang wants atoms and leaves
- * unknown options to the type checker; the kit tests the refusals of Erlang, so what is loose there is checked here.
+ * The operations of an agent, implemented with `Self`. Our API accepts strings where Erlang requires atoms, and it
+ * leaves unknown options to the type checker. The kit expects Erlang's `badarg` errors, so this file adds those checks.
  */
 import {
   Atom,
@@ -27,7 +27,7 @@ export function perform(self: Self, operation: string, args: Arguments): unknown
   return found(self, args);
 }
 
-/** Class and reason of what an operation raised. */
+/** Returns the Erlang class and reason of a value that an operation threw. */
 export function describeRaised(thrown: unknown): readonly [Atom, unknown] {
   if (thrown instanceof ProcessExit) return [atom('exit'), thrown.reason];
   if (thrown instanceof ProcessError) return [atom('error'), thrown.reason];
@@ -65,12 +65,12 @@ const operations: Readonly<Record<string, (self: Self, args: Arguments) => unkno
   nodes: (self) => self.nodes().map((node) => atom(node)),
 };
 
-/** Where Erlang returns `true` and our API nothing. */
+/** Returns `true` for an operation that returns `true` in Erlang and nothing in our API. */
 function done(_result: void): true {
   return true;
 }
 
-/** A name that can be registered; the atoms that JavaScript has as values of its own cannot. */
+/** Checks a registered name. The atoms `true`, `false`, `nil` and `undefined` are JavaScript primitives, not names. */
 function nameOf(value: unknown): Atom {
   if (value instanceof Atom) return value;
   throw new BadArgumentError(`${String(value)} is not an atom that can be a name`);
@@ -105,7 +105,7 @@ function monitor(self: Self, args: Arguments): Ref {
   if ('type' in args && args['type'] !== atom('process')) throw new BadArgumentError('only processes can be monitored');
   let target = args['target'];
   if (typeof target === 'string') throw new BadArgumentError('a name must be an atom');
-  // A JavaScript value cannot be a name by itself, but part of one.
+  // An atom that maps to a JavaScript primitive is accepted only in the form `{Name, Node}`.
   if (isAtomValue(target)) target = tuple(target, self.nodeAtom);
   return self.monitor(target as MonitorTarget, monitorOptions(args));
 }
@@ -149,7 +149,7 @@ const items: Readonly<Record<string, (info: ProcessInfo) => unknown>> = {
 };
 
 function monitorNode(self: Self, args: Arguments): true {
-  // The one option of OTP makes it wait longer for a connection from the other side, which has no meaning here.
+  // OTP's only option makes it wait longer for the other node to connect. It has no effect here.
   optionsOf(args, ['allow_passive_connect']);
   self.monitorNode(nameOf(args['node']), args['flag'] as boolean);
   return true;

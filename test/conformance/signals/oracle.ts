@@ -1,4 +1,4 @@
-/** The kit's own oracle, driving nodes of ours from a real Erlang node. It prints the traces itself. */
+/** Runs the kit's oracle, which drives quorate nodes from a real Erlang node and prints the traces. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 
 const main = fileURLToPath(new URL('../main.js', import.meta.url));
 
-/** Resolves to what the oracle printed. @throws when it could not run all files */
+/** Resolves to the oracle's output. If the oracle fails, this sets `process.exitCode` to 1. */
 export async function runOracle(oracle: string, files: readonly string[]): Promise<string> {
   const peer = `${process.execPath} ${main} peer --name {name} --cookie {cookie}`;
   const child = spawn(

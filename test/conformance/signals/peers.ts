@@ -1,4 +1,4 @@
-/** Nodes as operating system processes: ours, or real ones of Erlang that run the kit's own agent. */
+/** Runs peer nodes as OS processes: either quorate nodes, or Erlang nodes with the kit's own agent. */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ export type StartPeer = (options: PeerOptions) => ChildProcess;
 
 const main = fileURLToPath(new URL('../main.js', import.meta.url));
 
-/** A node of ours, by the command that the kit's oracle can be given as well. */
+/** Starts a quorate node, with the same command that the kit's oracle uses. */
 export function startOurPeer({ name, cookie, epmdPort }: PeerOptions): ChildProcess {
   return spawn(process.execPath, [main, 'peer', '--name', name, '--cookie', cookie], {
     env: { ...process.env, ERL_EPMD_PORT: String(epmdPort) },
@@ -24,7 +24,7 @@ export function startOurPeer({ name, cookie, epmdPort }: PeerOptions): ChildProc
   });
 }
 
-/** Nodes of Erlang need the kit's agent, compiled. */
+/** Compiles the kit's Erlang agent and returns a function that starts Erlang nodes with it. */
 export function createErlangPeers(oracle: string): { start: StartPeer; cleanUp(): void } {
   const ebin = mkdtempSync(path.join(tmpdir(), 'conformance-'));
   const sources = readdirSync(oracle).filter((file) => file.endsWith('.erl'));

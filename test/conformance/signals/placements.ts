@@ -1,7 +1,11 @@
 /**
- * Where the agents live. `thread`: all on the one thread of a node. `threads`: each on a worker thread of its own, the
- * driver on another. `nodes`: each node an operating system process of ours. `otp`: n1 ours, the others of Erlang.
- * `otp-driver`: the other way round (`oracle.ts`).
+ * The placements, which determine where the agents run:
+ *
+ * - `thread`: all agents share the only thread of a node.
+ * - `threads`: each agent runs on its own worker thread, and the driver runs on the main thread.
+ * - `nodes`: each node is a quorate node in its own OS process.
+ * - `otp`: n1 is a quorate node, and the others are Erlang nodes.
+ * - `otp-driver`: n1 is an Erlang node, and the others are quorate nodes (see `oracle.ts`).
  */
 import type { LocalNode } from '../../../runtime/index.ts';
 import { clusterNames, type Cluster } from './cluster.ts';
@@ -14,17 +18,17 @@ import type { Scenario, Trace } from './scenario.ts';
 export const PLACEMENTS = ['thread', 'threads', 'nodes', 'otp', 'otp-driver'] as const;
 export type Placement = (typeof PLACEMENTS)[number];
 
-/** As many as the largest scenarios have agents. */
+/** The number of agents in the largest scenarios. */
 const THREADS = 5;
-/** Of a node that is an operating system process. */
+/** The number of worker threads per node in the multi-node placements. */
 export const PEER_THREADS = 2;
 
-/** Whether a placement can run it at all; one of several nodes needs several. */
+/** Whether the placement can run the scenario. A multi-node scenario needs a multi-node placement. */
 export function canRun(placement: Placement, scenario: Scenario): boolean {
   return placement === 'nodes' || placement === 'otp' || appliesTo(placement, scenario);
 }
 
-/** Whether it shows something about the placement. */
+/** Whether the scenario is worth running in the placement: both must be single-node, or both multi-node. */
 export function appliesTo(placement: Placement, scenario: Scenario): boolean {
   return (placement === 'thread' || placement === 'threads') === (scenario.nodes.length === 1);
 }
@@ -34,7 +38,7 @@ export interface Runner {
   stop(): Promise<void>;
 }
 
-/** @param oracle the folder of the kit's Erlang sources; for `otp` only */
+/** @param oracle the directory of the kit's Erlang sources, used only by the placement `otp` */
 export async function startRunner(placement: Exclude<Placement, 'otp-driver'>, oracle: string): Promise<Runner> {
   const { nodeName, nameOf } = clusterNames(String(process.pid));
   const cookie = `conf${process.pid}`;

@@ -1,6 +1,6 @@
 /**
- * The messages of the kit (its README, "Mixed clusters"): between the driver, the factory of each node, and the agents.
- * They are spoken to agents of this runtime and to those of a real Erlang node alike.
+ * The messages between the driver, the factories and the agents, as specified under "Mixed clusters" in the kit's
+ * README. Quorate nodes and Erlang nodes use the same messages.
  */
 import { type Atom, atom, isTagged, type Pid, type Ref } from '../../../runtime/index.ts';
 
@@ -22,13 +22,13 @@ export const OPERATION: Atom = atom('$conf_op');
 export const REPLY: Atom = atom('$conf_reply');
 export const VARIABLE: Atom = atom('$var');
 
-/** `none`, `return`, or `{exit | error | throw, Term}`: how an agent ends right after it was started. */
+/** How an agent ends right after it starts: `none`, `return`, or `{exit | error | throw, Term}`. */
 export type Then = Atom | readonly [Atom, unknown];
 
 /** The fields of an operation, by name. */
 export type Arguments = Readonly<Record<string, unknown>>;
 
-/** `{'$conf_op', From, Seq, {Op, Args}}` */
+/** Matches `{'$conf_op', From, Seq, {Op, Args}}`. */
 export function isOperation(message: unknown): message is readonly [Atom, Pid, number, readonly [Atom, Arguments]] {
   return isTagged(message, OPERATION, 4);
 }

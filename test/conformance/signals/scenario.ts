@@ -1,4 +1,4 @@
-/** The files of the kit: a scenario as read, and a trace as printed. */
+/** The JSON formats of the signals kit's scenarios and traces. */
 import type { Json } from './terms.ts';
 
 export type Step = { readonly in: string; readonly op: string } & { readonly [field: string]: Json };

@@ -1,6 +1,7 @@
 /**
- * How an agent starts another one: by function on its own thread when the node has only that, else by module on a
- * thread of its own, or on another node. The modules there are told by name, as to a node of OTP.
+ * Spawns agents. On a node without worker threads, an agent is spawned from a function. Otherwise it is spawned from a
+ * module, on a worker thread or on another node. A remote spawn uses the registered module name, so it also works on an
+ * Erlang node.
  */
 import {
   type Atom,
@@ -22,14 +23,14 @@ const agentUrl = new URL('./agent.js', import.meta.url).href;
 
 type InitArguments = readonly [name: string, trapExit: boolean, then: Then];
 
-/** The function of an agent. */
+/** The body of an agent. */
 export type Init = (self: Self, ...args: InitArguments) => Promise<void>;
 
 function initArguments(args: Arguments, name: unknown): InitArguments {
   return [name as string, args['trap_exit'] === true, (args['then'] ?? atom('none')) as Then];
 }
 
-/** An agent by the factory's wish, neither linked nor monitored. */
+/** Spawns an agent for the factory, without a link or a monitor. */
 export async function spawnFromFactory(self: Self, name: string, init: Init): Promise<Pid> {
   return (await start(self, init, undefined, [name, false, atom('none') as Then], false, undefined)) as Pid;
 }
@@ -65,15 +66,15 @@ async function start(
 }
 
 /**
- * Where our spawn rejects with `noconnection`, Erlang's returns the pid of a process of its own that ends with that
- * reason (`erlang:crasher`); this is the same.
+ * Emulates `erlang:crasher`. Where our `spawn` rejects with `noconnection`, Erlang's returns the pid of a local process
+ * that exits with that reason.
  */
 function startCrasher(self: Self, link: boolean, monitor: MonitorOptions | undefined): Pid | [Pid, Ref] {
   const crasher = (process: Self): never => process.exit(Exit.noconnection);
   return monitor === undefined ? self.spawn(crasher, { link }) : self.spawnMonitor(crasher, { link, monitor });
 }
 
-/** Another node knows the agent by the kit's name for it, the threads of this one by where it is. */
+/** Returns the spawn arguments. Another node finds the agent module by its name, and a local thread by its URL. */
 function placed(node: Atom | undefined, given: InitArguments): Placed {
   if (node !== undefined) return { module: AGENT_MODULE.name, fn: INIT.name, args: given, place: { node } };
   const threads = threadCount();

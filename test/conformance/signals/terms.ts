@@ -1,6 +1,6 @@
 /**
- * The kit's notation of terms: JSON into terms (`decodeJson`), and terms into JSON in which every pid, reference and
- * node goes by its name (`Names`). A value that has no name in the scenario is numbered in the order in which it shows.
+ * Converts between terms and the kit's JSON notation, in which pids, references and nodes appear under their names in
+ * the scenario. Unnamed values are numbered in order of appearance.
  */
 import { atom, Atom, isTuple, Pid, Ref, tuple } from '../../../runtime/index.ts';
 import { Float, float, struct } from '../../../runtime/erlang/index.ts';
@@ -10,10 +10,10 @@ export type Json = null | boolean | number | string | readonly Json[] | { readon
 
 export type Kind = 'pid' | 'ref';
 
-/** What a name in a scenario stands for. */
+/** Resolves a name in a scenario to its value. */
 export type Lookup = (kind: Kind | 'node', name: string) => unknown;
 
-/** A term of the kit as a term. */
+/** Converts the kit's JSON notation to a term. */
 export function decodeJson(json: Json, lookup: Lookup): unknown {
   if (Array.isArray(json)) return json.map((item) => decodeJson(item as Json, lookup));
   if (typeof json === 'string' || typeof json === 'number') return json;
@@ -33,7 +33,7 @@ export function decodeJson(json: Json, lookup: Lookup): unknown {
     case 'ref':
     case 'node': {
       const found = lookup(key, value as string);
-      if (found === undefined) throw new Error(`nothing has the name ${JSON.stringify(json)} yet`);
+      if (found === undefined) throw new Error(`the name ${JSON.stringify(json)} is not bound yet`);
       return found;
     }
     default:
@@ -41,7 +41,7 @@ export function decodeJson(json: Json, lookup: Lookup): unknown {
   }
 }
 
-/** The form in which the runtime itself would decode such a map. */
+/** Builds the same representation that the runtime's decoder would produce for the map. */
 function decodeMap(entries: readonly (readonly [Json, Json])[], lookup: Lookup): unknown {
   const decoded = entries.map(([key, value]) => [decodeJson(key, lookup), decodeJson(value, lookup)] as const);
   if (decoded.length > 0 && decoded.every(([key]) => key instanceof Atom)) {
@@ -91,7 +91,7 @@ export class Names {
     return node === undefined ? { a: value.name } : { node };
   }
 
-  /** The second of a pair may be a stack trace, which no two runtimes have in common. */
+  /** The second element of a pair may be a stack trace. Stack traces differ between runtimes, so it is masked. */
   #encodeTuple(term: readonly unknown[]): Json[] {
     if (term.length === 2 && isStack(term[1])) return [this.encode(term[0]), { a: '$stack' }];
     return term.map((item) => this.encode(item));

@@ -1,4 +1,6 @@
-/** A process that carries out what it is handed, one after the other: driver, parent and clients of a scenario. */
+/**
+ * A process that runs submitted jobs one at a time. The driver, parent and clients of a scenario are such processes.
+ */
 import { hasCode } from '../../../runtime/errors.ts';
 import { ProcessExit, ProcessError, reasonOf } from '../../../runtime/process/exit.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
@@ -12,11 +14,11 @@ type Job = (self: Self) => unknown;
 
 export interface Actor {
   readonly pid: Pid;
-  /** Resolves to what `job` returned; an exit that it throws ends the actor. Never settles if the actor dies. */
+  /** Resolves to the result of `job`. If `job` throws, the actor exits. Never settles if the actor is killed. */
   run<T>(job: (self: Self) => T | Promise<T>): Promise<T>;
 }
 
-/** `onMessage` gets what arrives between jobs, but for what `keep` says stays in the mailbox. */
+/** `onMessage` receives the messages that arrive between jobs. Messages that match `keep` stay in the mailbox. */
 export function createActor(
   scheduler: Scheduler,
   trapExit: boolean,
@@ -55,7 +57,7 @@ export function createActor(
   };
 }
 
-/** What a function call came to, as the kit has it. */
+/** Calls `fn` and returns its value, exit reason or error in the kit's format. */
 export async function resultOf(fn: () => unknown): Promise<Result> {
   try {
     return { value: await fn() };

@@ -1,4 +1,4 @@
-/** The worker of supervisor scenarios: a server that does what the scenario's `behaviour` says and logs it. */
+/** The worker in supervisor scenarios: a server that acts as the scenario's `behaviour` field specifies and logs it. */
 import { ProcessError, ProcessExit } from '../../../runtime/process/exit.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';
@@ -18,24 +18,24 @@ export interface Behaviour {
   readonly terminate?: string;
 }
 
-/** Can be sent. */
+/** The init argument of a worker. It can be sent to another thread. */
 interface ChildArgs {
   readonly log: LogRef;
   readonly id: string;
   readonly count: number;
   readonly behaviour: Behaviour;
   readonly outcome: string;
-  /** Undefined for children that a supervisor names. */
+  /** The extra start arguments of a `simple_one_for_one` child. Undefined for other children. */
   readonly extra: readonly unknown[] | undefined;
   readonly supervisor: Pid;
 }
 
-/** The entry of a list with one per start, the last repeating. */
+/** Returns the entry for the `count`-th start. The last entry applies to all later starts. */
 function nth<T>(list: readonly T[], count: number): T {
   return list[Math.min(count, list.length) - 1] as T;
 }
 
-/** Runs in the supervisor. */
+/** The start function of a worker. It runs in the supervisor's process. */
 export async function startChild(
   self: Self,
   log: Reporter,

@@ -1,6 +1,6 @@
 /**
- * The clients of gen_server scenarios: each carries out one operation at a time and logs what arrives that answers none
- * of its requests.
+ * The client in gen_server scenarios. It performs one operation at a time and logs every message that is not a reply to
+ * one of its requests.
  */
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import type { Destination, MonitorTarget, Self } from '../../../runtime/process/self.ts';
@@ -78,7 +78,7 @@ export class Client {
     void log.watch(this.actor.pid, name, 'client_down', name);
   }
 
-  /** Carries out a step; null for operations that have no result. */
+  /** Performs a step. Resolves to null if the operation has no result. */
   run(step: Step): Promise<Result | null> {
     return this.actor.run(async (self) => this.#carryOut(self, step));
   }
@@ -172,7 +172,7 @@ export class Client {
     return nodes.map((node) => this.#log.known.nodeOf(node));
   }
 
-  /** Requests that are answered later. */
+  /** Performs the operations on asynchronous requests. */
   async #request(self: Self, step: Step): Promise<unknown> {
     const op = step['op'] as string;
     const collection = step['collection'] as string | undefined;

@@ -1,6 +1,6 @@
 /**
- * A clock for scenarios on one thread: when nothing is left to do, time moves to the next timer. So a scenario takes no
- * longer than its work, and waits are exact however busy the machine is.
+ * A virtual clock for single-threaded scenarios. When the thread is idle, time jumps to the next timer. Scenarios
+ * therefore do not sleep, and their timing is exact on a busy machine.
  */
 import { realEnv, type Env, type TimerHandle } from '../../../runtime/env.ts';
 
@@ -10,7 +10,7 @@ interface Due {
   readonly fn: () => void;
 }
 
-/** Turns of the event loop without anything new before time moves; loading a module takes some. */
+/** The number of event loop turns before time advances. Loading a module takes several turns. */
 const IDLE_TURNS = 4;
 
 export interface KitClock extends Env {

@@ -3,9 +3,7 @@ import { parseArgs } from 'node:util';
 import { PLACEMENTS, type Placement } from './place.ts';
 import { readScenarios, runSupervisorKit } from './runner.ts';
 
-/**
- * Traces go to standard output; what could not be run, with the reason, to standard error. Resolves to the exit status.
- */
+/** Prints traces to stdout and errors to stderr. Resolves to the exit code. */
 export async function runSupervisors(args: string[]): Promise<number> {
   const options = { placement: { type: 'string', default: 'thread' } } as const;
   const { values, positionals } = parseArgs({ args, allowPositionals: true, options });

@@ -1,4 +1,4 @@
-/** What is logged, when it happened, and how it travels to the log. */
+/** The events of a scenario's log, their timestamps, and their encoding as messages. */
 import { hrtime } from 'node:process';
 import type { Atom } from '../../../runtime/term/atom.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
@@ -6,7 +6,7 @@ import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
 
 export type Event = readonly unknown[];
 
-/** A term in an event, converted when the event is taken. */
+/** A term in an event. It is converted to JSON only when the event is read from the log. */
 export class Shown {
   readonly term: unknown;
   constructor(term: unknown) {
@@ -14,7 +14,7 @@ export class Shown {
   }
 }
 
-/** What an operation came to. */
+/** The outcome of an operation. */
 export type Result = { readonly value: unknown } | { readonly exit: unknown } | { readonly error: unknown };
 
 export function isResult(value: unknown): value is Result {
@@ -22,8 +22,8 @@ export function isResult(value: unknown): value is Result {
 }
 
 /**
- * Nanoseconds on the machine's clock, the same for all its threads and programs: an event has a later stamp than what
- * it follows from.
+ * Returns the machine's monotonic clock in nanoseconds. All threads and OS processes share this clock, so an event has
+ * a later timestamp than its cause.
  */
 export function stamp(): number {
   const [seconds, nanoseconds] = hrtime();
@@ -33,7 +33,7 @@ export function stamp(): number {
 const SHOWN: Atom = nameAtom('$shown');
 const RESULT: Atom = nameAtom('$result');
 
-/** An event as a list that can be sent. */
+/** Converts an event to a list that can be sent in a message. */
 export function packEvent(event: Event): unknown[] {
   return event.map((part) => {
     if (part instanceof Shown) return tuple(SHOWN, part.term);

@@ -1,6 +1,6 @@
 /**
- * The registry that scenarios see as `global`: names of the one node that they run on, which all its threads share.
- * What is held against OTP is how servers use a registry, not how one agrees across nodes.
+ * A stand-in for the `global` registry that stores its names on the scenario's node. The kit checks how servers use a
+ * registry, not how a registry reaches agreement across nodes.
  */
 import { scheduler as defaultScheduler } from '../../../runtime/node/default.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
@@ -8,7 +8,7 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { setGlobalRegistry, type NameRegistry } from '../../../supervisors/start/names.ts';
 
-/** Of the scenario that runs; a worker thread has one node only. */
+/** The scheduler of the running scenario. Null on a worker thread, which has only its default scheduler. */
 let current: Scheduler | null = null;
 
 const keyOf = (name: unknown): string => `$global_${String(name)}`;
@@ -26,7 +26,7 @@ export const kitRegistry: NameRegistry = {
   unregister: (name, self: Self): void => self.unregister(keyOf(name)),
 };
 
-/** Global names of this thread are those of that node from now on. */
+/** Makes this thread resolve global names through the given scheduler, or through its default scheduler if null. */
 export function useGlobalNames(scheduler: Scheduler | null): void {
   current = scheduler;
   setGlobalRegistry(kitRegistry);

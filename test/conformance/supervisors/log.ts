@@ -1,6 +1,6 @@
 /**
- * The central log of one scenario: events in the order in which they happened, names of processes, and a `down` for
- * each process that was logged as started.
+ * The central log of a scenario. It holds the events in chronological order and the names of the processes. It adds a
+ * `down` event when a process that was logged as started exits.
  */
 import { isDown } from '../../../runtime/process/message.ts';
 import { runProcess } from '../../../runtime/process/run.ts';
@@ -16,7 +16,7 @@ import { jsonOf, type Json, type PidNames } from './terms.ts';
 
 export { Shown, type Result } from './events.ts';
 
-/** More than the longest exchange between two events: a start, with its questions and answers. */
+/** This exceeds the longest message exchange between two events, which is the start of a child. */
 const SETTLE_ROUNDS = 20;
 
 let logs = 0;
@@ -26,17 +26,17 @@ export class Log implements Reporter, PidNames {
   readonly #known = new KnownNames();
   readonly #shown = new Map<string, string>();
   readonly #watches = new Map<string, Event>();
-  /** Names of the supervisors that were started. */
+  /** The names of the supervisors that were started. */
   readonly supervisors: Set<string> = new Set();
   #unknown = 0;
   #events: { readonly at: number; readonly event: Event }[] = [];
   #self: Self | null = null;
   readonly ref: LogRef;
-  /** The log can watch processes from now on. */
+  /** Resolves when the log can watch processes. */
   readonly ready: Promise<void>;
   readonly close: () => void;
 
-  /** `agents`: of the node's threads, if there are several. */
+  /** `agents` has one process per thread of the node. It is empty if the node has no worker threads. */
   constructor(scheduler: Scheduler, agents: readonly Pid[]) {
     this.#scheduler = scheduler;
     this.#known.nodes.set('$node', scheduler.nodeName);
@@ -104,8 +104,8 @@ export class Log implements Reporter, PidNames {
   }
 
   /**
-   * A process of another thread of this node is seen by that thread's agent, so that its death has the time at which it
-   * happened.
+   * Names a process and logs `event` when it exits. A process on another thread of this node is monitored by that
+   * thread's agent, so that the timestamp of the exit is accurate.
    */
   async watch(pid: Pid, name: string, ...event: unknown[]): Promise<void> {
     this.name(pid, name);
@@ -116,9 +116,8 @@ export class Log implements Reporter, PidNames {
   }
 
   /**
-   * Waits until what goes back and forth between the node's threads has come to rest, however busy the machine is: a
-   * ping to a thread is answered after what came to it before, and each round of pings gives all that goes on one more
-   * step.
+   * Waits until the node's threads have stopped exchanging messages, however busy the machine is. A thread replies to a
+   * ping only after it has handled the earlier messages, so each round of pings advances every exchange by one step.
    */
   async settle(): Promise<void> {
     const { agents } = this.ref;

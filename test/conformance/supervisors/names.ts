@@ -1,4 +1,4 @@
-/** Who is called what in a scenario, and which nodes there are; can be sent as a list. */
+/** The names of a scenario's processes and nodes. They are sent to other threads as a `NameList`. */
 import type { Atom } from '../../../runtime/term/atom.ts';
 import { nameAtom } from '../../../runtime/term/atom.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
@@ -15,9 +15,9 @@ export type NameList = readonly [
 
 export class KnownNames {
   readonly pids: Map<string, Pid>;
-  /** How often that id was started. */
+  /** The number of starts of each id. */
   readonly counts: Map<string, number>;
-  /** By the scenario's name for them; `$node` is the one that it runs on. */
+  /** The full node names, keyed by the scenario's names. `$node` is the node that runs the scenario. */
   readonly nodes: Map<string, Atom>;
 
   constructor([pids, counts, nodes]: NameList = [[], [], []]) {
@@ -30,7 +30,7 @@ export class KnownNames {
     return [[...this.pids], [...this.counts], [...this.nodes]];
   }
 
-  /** By name, or the latest of that id that was named. */
+  /** Returns the pid with this name or, for an id, the pid of its most recent start. */
   pidOf(name: string): Pid | undefined {
     const exact = this.pids.get(name);
     if (exact !== undefined) return exact;
@@ -41,12 +41,12 @@ export class KnownNames {
     return undefined;
   }
 
-  /** A name that the scenario has not started is used as it is. */
+  /** Returns the full name of a node. If the scenario has not started that node, the name is used unchanged. */
   nodeOf(name: string): Atom {
     return this.nodes.get(name) ?? nameAtom(name);
   }
 
-  /** Where a message to `to` goes. */
+  /** Resolves the `to` field of a step or action. */
   destinationOf(to: Json): ServerRef {
     if (typeof to === 'string') return this.pidOf(to) ?? fail(`${to} never started`);
     const given = to as Readonly<Record<string, Json>>;

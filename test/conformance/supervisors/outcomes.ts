@@ -1,6 +1,6 @@
 /**
- * What a callback of OTP may return, as the outcome that stands for it here. Any other term stays as it is: a bad
- * return.
+ * Converts the return term of an OTP callback to the equivalent `Next` outcome. Any other term is returned unchanged,
+ * so that the server treats it as a bad return value.
  */
 import { atom } from '../../../runtime/term/atom.ts';
 import { isTagged, isTuple } from '../../../runtime/term/tuple.ts';
@@ -28,7 +28,7 @@ function readInit(term: unknown): unknown {
   return term;
 }
 
-/** With the last element, if there is one at `index` and it is a good one. */
+/** Converts the optional timeout, `hibernate` or `continue` at `index`. Returns the term unchanged if it is invalid. */
 function withAfter(term: readonly unknown[], index: number, make: (after: After | undefined) => unknown): unknown {
   if (term.length === index) return make(undefined);
   if (term.length !== index + 1) return term;

@@ -1,4 +1,4 @@
-/** `node peer.js NAME COOKIE EPMD_PORT`: a node that a scenario started; ends when its standard input closes. */
+/** `node peer.js NAME COOKIE EPMD_PORT` runs a peer node for a scenario until its standard input closes. */
 import { LocalNode, tuple, type Pid, type Ref, type Self } from '../../../runtime/index.ts';
 import { startClass } from '../../../supervisors/start/start-class.ts';
 import { startTerm } from '../../../supervisors/start/start.ts';
@@ -18,7 +18,7 @@ await LocalNode.start({
   modules: { [KIT_MODULE]: { startServer } },
 });
 
-/** Starts a server here, on its own, and tells `from` what it came to. */
+/** Starts an unlinked server on this node and sends the result to `from`. */
 async function startServer(
   self: Self,
   from: Pid,

@@ -1,4 +1,4 @@
-/** The nodes that a scenario starts: operating system processes of ours, which are killed as `kill -9` does. */
+/** The peer nodes of a scenario. Each is a quorate node in its own OS process and is stopped with SIGKILL. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { tuple, type Atom, type LocalNode, type Self } from '../../../runtime/index.ts';
@@ -10,7 +10,7 @@ export const KIT_MODULE = '$kit';
 export interface KitPeers {
   /** Starts a node and connects to it. Resolves to its name. */
   start(name: string): Promise<Atom>;
-  /** Resolves when it has been noticed that the node is gone. */
+  /** Kills a node. Resolves when the local node has noticed the loss. */
   kill(name: string): Promise<void>;
   killAll(): Promise<void>;
 }

@@ -1,8 +1,10 @@
 /**
- * Where a scenario runs. `thread`: all of it on one thread, in a scheduler of its own with a clock of its own.
- * `threads`: clients, parent and driver on the thread that started a node, supervisors, children and servers spread
- * over its worker threads. `nodes`: on a distributed node with a worker thread, the nodes that a scenario starts as
- * operating system processes.
+ * The placements, which determine where a scenario runs:
+ *
+ * - `thread`: everything runs on one thread, with a new scheduler and a virtual clock.
+ * - `threads`: the clients, parent and driver run on the main thread, and the supervisors, children and servers are
+ *   spread over worker threads.
+ * - `nodes`: the scenario runs on a distributed node with one worker thread and can start peer nodes.
  */
 import { LocalNode, isDown, tuple } from '../../../runtime/index.ts';
 import { realEnv, type Env } from '../../../runtime/env.ts';
@@ -19,20 +21,20 @@ import { createPeers, type KitPeers } from './peers.ts';
 export const PLACEMENTS = ['thread', 'threads', 'nodes'] as const;
 export type Placement = (typeof PLACEMENTS)[number];
 
-/** What one scenario runs in. */
+/** The environment of one run of a scenario. */
 export interface Stage {
-  /** How late the latest of its waits was. */
+  /** The longest time by which a wait overran. */
   lateMs: number;
   readonly scheduler: Scheduler;
   readonly env: Env;
   readonly agents: readonly Pid[];
   readonly peers: KitPeers | null;
   isAlive(pid: Pid): Promise<boolean>;
-  /** Ends what the scenario has left behind. */
+  /** Kills the processes and nodes that the scenario left running. */
   end(pids: readonly Pid[]): Promise<void>;
 }
 
-/** Waits as a step says, then for what is still under way, and notes how long that took in excess. */
+/** Waits for `waitMs` and then for the messages in flight. Records the overrun in `stage.lateMs`. */
 export async function settle(
   stage: Stage,
   waitMs: number,
@@ -45,7 +47,7 @@ export async function settle(
   stage.lateMs = Math.max(stage.lateMs, stage.env.now() - startedAt - waitMs);
 }
 
-/** Takes one scenario after the other. */
+/** Provides a stage for one scenario at a time. */
 export interface Place {
   open(): Stage;
   close(): Promise<void>;
@@ -125,7 +127,10 @@ async function isAliveThere(node: LocalNode, pid: Pid): Promise<boolean> {
   return node.nodes().includes(pid.node) && !(await isGoneThere(node, pid));
 }
 
-/** A process that lives does not answer a monitor; a name that nobody has does, and that answer comes second. */
+/**
+ * Monitors the pid and then an unregistered name on the same node. The name always produces a DOWN, which arrives first
+ * only if the process is alive.
+ */
 function isGoneThere(node: LocalNode, pid: Pid): Promise<boolean> {
   return node.run(async (self) => {
     const monitor = self.monitor(pid);

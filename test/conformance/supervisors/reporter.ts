@@ -1,7 +1,7 @@
 /**
- * What the children and servers of a scenario tell its log. In the log's own thread they tell it directly; from other
- * threads and nodes by messages. Nobody waits for an event to be recorded: it carries the time at which it happened.
- * Deaths are seen by an agent on each thread, which handles a DOWN before those that are linked to the dead get to act.
+ * Reports the events of a scenario's children and servers to its log: directly on the log's thread, and by message from
+ * other threads and nodes. Events carry a timestamp, so a reporter does not wait until they are recorded. An agent on
+ * each thread observes the exits, and it handles a DOWN before any linked process reacts to that exit.
  */
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Self } from '../../../runtime/process/self.ts';
@@ -13,20 +13,20 @@ import { packEvent, Shown, stamp, type Event } from './events.ts';
 import { useGlobalNames } from './global-names.ts';
 import { KnownNames, type NameList } from './names.ts';
 
-/** Where a scenario's log is. Can be sent. */
+/** The address of a scenario's log. It can be sent to other threads and nodes. */
 export interface LogRef {
   readonly key: string;
   readonly log: Pid;
-  /** By thread of the log's node. */
+  /** The agents on the log's node, indexed by thread. */
   readonly agents: readonly Pid[];
 }
 
 export interface Reporter {
   readonly ref: LogRef;
   add(...event: unknown[]): void;
-  /** The number of the next start of that id. */
+  /** Counts a start of this id and resolves to its number. */
   next(id: string, isSupervisor?: boolean): Promise<number>;
-  /** Names a process and has `event` logged with the reason when it ends. */
+  /** Names a process and logs `event` with the exit reason when it exits. */
   watch(pid: Pid, name: string, ...event: unknown[]): Promise<void>;
   names(): Promise<KnownNames>;
 }
@@ -37,7 +37,7 @@ const ANSWER: Atom = nameAtom('$kit_answer');
 
 const local = new Map<string, Reporter>();
 
-/** Logs of this thread are found by their key; returns how to forget it. */
+/** Registers a log on this thread under its key. Returns a function that unregisters it. */
 export function offerReporter(reporter: Reporter): () => void {
   local.set(reporter.ref.key, reporter);
   return () => void local.delete(reporter.ref.key);
@@ -59,7 +59,7 @@ export async function reportStart(
   to.add('started', id, count, ...more);
 }
 
-/** A request to a log or an agent. */
+/** Sends a request to a log or an agent and resolves to the reply. */
 export async function ask(self: Self, to: Pid, operation: string, ...args: readonly unknown[]): Promise<unknown> {
   const ref = self.makeRef();
   self.send(to, tuple(ASK, self.pid, ref, operation, args));

@@ -1,27 +1,25 @@
-/**
- * Runs scenarios of the supervisor and gen_server kit and gives one trace per scenario, in the shape of the goldens.
- */
+/** Runs scenarios of the supervisor and gen_server kit and outputs one trace per scenario. */
 import { readFileSync } from 'node:fs';
 import { createPlace, type Place, type Placement, type Stage } from './place.ts';
 import { runServerScenario, type ServerScenario } from './server-scenario.ts';
 import { runSupervisorScenario, type SupervisorScenario } from './supervisor-scenario.ts';
 import type { Json } from './terms.ts';
 
-/** Scenarios mostly wait, so several run at once, but few where they wait by the clock of the machine. */
+/** The number of concurrent scenarios. It is low in the placements that wait in real time. */
 const AT_ONCE: Readonly<Record<Placement, number>> = { thread: 8, threads: 2, nodes: 1 };
-/** Of a wait; a step waits 30 ms, and the kit's scenarios tell apart what is 20 ms further away. */
+/** The tolerated overrun of a wait. A step waits 30 ms, and the scenarios distinguish events that are 20 ms later. */
 const LATE_MS_MAX = 15;
 const ATTEMPTS_MAX = 10;
-/** What is about other nodes, or about names and calls that reach them. */
+/** The values of `requires` that mark a scenario as relevant to the placement `nodes`. */
 const OF_NODES = ['nodes', 'multi_call', 'global'];
 
 export interface KitOutput {
   trace(line: string): void;
-  /** A scenario could not be run. */
+  /** Reports a scenario that could not be run. */
   failed(file: string, error: unknown): void;
 }
 
-/** Of either kind, as it is in its file. */
+/** A supervisor or gen_server scenario, as parsed from its file. */
 export type SupervisorsScenario = Readonly<Record<string, unknown>> & { readonly name: string };
 
 export interface KitFile {
@@ -47,13 +45,13 @@ export function appliesTo(placement: Placement, kitFile: KitFile): boolean {
   return !steps.some(({ op }) => op === 'start_node' || (op === 'burst' && placement === 'threads'));
 }
 
-/** Resolves to how many could not be run. */
+/** Resolves to the number of scenarios that could not be run. */
 export async function runSupervisorKit(
   files: readonly KitFile[],
   placement: Placement,
   output: KitOutput,
 ): Promise<number> {
-  // There is one keeper of global names in a thread, so what uses them runs alone.
+  // A thread has only one global registry, so the scenarios that use it run one at a time.
   const isGlobal = (file: KitFile): boolean => requiresOf(file).includes('global');
   const applying = files.filter((file) => appliesTo(placement, file));
   const together = applying.filter((file) => !isGlobal(file));
@@ -87,8 +85,8 @@ async function runAll(
 }
 
 /**
- * A trace with a wait that was much too long says nothing: it is made again, whatever is in it. On one thread waits are
- * exact.
+ * Runs a scenario. If a wait overran, the trace is meaningless and the scenario is run again, whatever the trace
+ * contains. Waits never overrun in the placement `thread`.
  */
 async function runOne({ scenario }: KitFile, place: Place): Promise<Json> {
   for (let attempt = 1; ; attempt++) {

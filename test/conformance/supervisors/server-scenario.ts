@@ -1,4 +1,4 @@
-/** Carries out one gen_server scenario and gives its trace in the shape of the goldens. */
+/** Runs one gen_server scenario and returns its trace in the format of the recorded answers. */
 import { isDown } from '../../../runtime/process/message.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
@@ -118,7 +118,7 @@ class World {
     return new Promise((resolve) => void this.#stage.env.setTimer(ms, resolve));
   }
 
-  /** What a step comes to when its client dies of it. */
+  /** Resolves when the client exits, with the result of a step that killed its client. */
   #endOf(client: Client): Promise<Result> {
     return new Promise((resolve) => {
       this.#scheduler.spawn(async (self) => {

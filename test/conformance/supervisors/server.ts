@@ -1,4 +1,4 @@
-/** A server whose callbacks are a table taken from the scenario. */
+/** A server whose callbacks interpret a table of actions from the scenario. */
 import { ProcessError, ProcessExit } from '../../../runtime/process/exit.ts';
 import type { Destination } from '../../../runtime/process/self.ts';
 import { atom, nameAtom, type Atom } from '../../../runtime/term/atom.ts';
@@ -38,17 +38,17 @@ export interface Table {
   readonly continue?: Clauses;
 }
 
-/** Can be sent. */
+/** The init argument of a server. It can be sent to other threads and nodes. */
 export interface ServerArgs {
   readonly log: LogRef;
   readonly id: string;
   readonly table: Table;
 }
 
-/** `{$kit_started, Ref, Result}`: the answer of a node that was asked to start a server. */
+/** The tag of `{$kit_started, Ref, Result}`, with which a peer node replies to a request to start a server. */
 export const STARTED: Atom = nameAtom('$kit_started');
 
-/** What a callback works with. It counts only when the callback returns. */
+/** The working state of a callback. Changes take effect only if the callback returns. */
 interface Frame {
   state: unknown;
   saved: From | undefined;
@@ -65,7 +65,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
   static readonly module: string = import.meta.url;
   #args: ServerArgs | null = null;
   #log: Reporter | null = null;
-  /** As known when the present callback began. */
+  /** The names that were known when the current callback started. */
   #names: KnownNames = new KnownNames();
   #count = 0;
   #saved: From | undefined;
@@ -112,12 +112,12 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
   }
 
   get #given(): ServerArgs {
-    if (this.#args === null) throw new TypeError('the server has not been initialised');
+    if (this.#args === null) throw new TypeError('the server has not been initialized');
     return this.#args;
   }
 
   get #reporter(): Reporter {
-    if (this.#log === null) throw new TypeError('the server has not been initialised');
+    if (this.#log === null) throw new TypeError('the server has not been initialized');
     return this.#log;
   }
 
@@ -179,7 +179,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
     });
   }
 
-  /** Undefined: on to the next action. */
+  /** Performs an action. Resolves to undefined if the callback continues with the next action. */
   async #act(action: Action, frame: Frame): Promise<{ final: unknown } | undefined> {
     const final = this.#finalOf(action, frame);
     if (final !== undefined) return final;
@@ -189,7 +189,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
     return undefined;
   }
 
-  /** Actions on the server itself. */
+  /** Performs an action that affects only this server. Returns false for any other action. */
   #change(action: Action, frame: Frame): boolean {
     const { id } = this.#given;
     const [name] = Object.keys(action);
@@ -218,7 +218,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
     }
   }
 
-  /** Actions on others. */
+  /** Performs an action that sends a message or spawns a process. */
   #send(action: Action, frame: Frame): void {
     const { self } = this;
     const [name = ''] = Object.keys(action);
@@ -289,7 +289,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
     frame.last = tuple(atom(kind), value);
   }
 
-  /** The last action decides what the callback returns, or throws. */
+  /** Returns or throws the callback's result if the action is a final one. Otherwise it returns undefined. */
   #finalOf(action: Action, frame: Frame): { final: unknown } | undefined {
     const after = this.#afterOf(action, frame);
     const term = (name: string): unknown => this.#term(action[name], frame);
@@ -322,7 +322,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
   }
 }
 
-/** A bad timeout stays what it is: the server has to refuse it. */
+/** Converts a timeout. An invalid timeout is passed through, because the server must reject it. */
 function timeoutOf(timeout: unknown): number {
   return timeout === 'infinity' || timeout === atom('infinity') ? Infinity : (timeout as number);
 }

@@ -1,4 +1,4 @@
-/** Which worker thread a process of a scenario goes to: each start of each id to another one. */
+/** Chooses the worker thread for a process of a scenario. Consecutive starts of an id go to different threads. */
 import type { LogRef } from './reporter.ts';
 
 export function placeOf(log: LogRef, id: string, count: number): { thread?: number } {

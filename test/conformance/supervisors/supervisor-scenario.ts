@@ -1,4 +1,4 @@
-/** Carries out one supervisor scenario and gives its trace in the shape of the goldens. */
+/** Runs one supervisor scenario and returns its trace in the format of the recorded answers. */
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';
@@ -104,7 +104,7 @@ class World {
     return json;
   }
 
-  /** Children of a simple_one_for_one have no order. */
+  /** Sorts the children of a `simple_one_for_one` supervisor, whose order is unspecified. */
   #sorted(list: unknown): unknown {
     if (!Array.isArray(list) || !isTuple(list[0]) || list[0][0] !== undefined) return list;
     const key = (entry: unknown): [string, number] => {
@@ -146,7 +146,7 @@ class World {
     }
   }
 
-  /** Function calls: those that have a result. */
+  /** Returns a function that performs the operation, or undefined if the operation has no result. */
   #requestOf(self: Self, op: string, step: Step): (() => unknown) | undefined {
     const ask = (request: unknown) => () => callServer(self, this.#supervisor(step), request, Infinity);
     const id = (): unknown => ('child' in step ? this.#child(step) : wordOf(step['id'], this.#log));
@@ -194,7 +194,7 @@ class World {
     }
   }
 
-  /** Operations without a result. */
+  /** Performs an operation that has no result. */
   async #act(self: Self, op: string, step: Step): Promise<void> {
     const reason = 'reason' in step ? termOf(step['reason'], this.#log) : undefined;
     switch (op) {
@@ -247,7 +247,7 @@ class World {
     }
   }
 
-  /** All take effect before the supervisor runs again: it is suspended meanwhile. */
+  /** Suspends the supervisor while the operations run, so that it sees all their effects at once. */
   async #burst(self: Self, step: Step): Promise<void> {
     const supervisor = this.#supervisor(step);
     await suspend(supervisor, { self });

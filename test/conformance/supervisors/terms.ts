@@ -1,4 +1,4 @@
-/** Terms of the kit as JSON, there and back. */
+/** Converts between terms and the JSON notation of the supervisor kit. */
 import { Atom, atom } from '../../../runtime/term/atom.ts';
 import { NodeLocal } from '../../../runtime/term/node-local.ts';
 import { Float, isStruct } from '../../../runtime/term/opaque.ts';
@@ -8,16 +8,16 @@ import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
 
 export type Json = null | number | string | boolean | Json[] | { [key: string]: Json };
 
-/** What the names in a scenario stand for. */
+/** Resolves the names in a scenario. */
 export interface TermNames {
   pidOf(name: string): Pid | undefined;
-  /** Of a `$name`. */
+  /** Resolves a placeholder atom such as `$self`. */
   substitute?(name: string): { term: unknown } | undefined;
 }
 
 export interface PidNames extends TermNames {
   nameOf(pid: Pid): string;
-  /** How an atom is shown that differs from run to run. */
+  /** Returns a stable name for an atom that differs between runs. */
   atomName?(shown: Atom): string;
 }
 
@@ -36,7 +36,7 @@ export function termOf(json: Json | undefined, names: TermNames): unknown {
   throw new TypeError(`not a term of the kit: ${JSON.stringify(json)}`);
 }
 
-/** A plain string stands for an atom in some places. */
+/** Like `termOf`, for the fields in which a plain string stands for an atom. */
 export function wordOf(json: Json | undefined, names: TermNames): unknown {
   return typeof json === 'string' ? atom(json) : termOf(json, names);
 }
@@ -65,10 +65,10 @@ function jsonOfMap(term: unknown, names: PidNames): Json {
   if (isStruct(term)) {
     return { m: Object.entries(term).map(([key, value]) => [{ a: key }, jsonOf(value, names)]) };
   }
-  throw new TypeError(`no form in the kit for ${String(term)}`);
+  throw new TypeError(`the kit has no notation for ${String(term)}`);
 }
 
-/** The stack of a process that crashed: a list of `{js, call, _, _}`. */
+/** Matches the stack trace of a crashed process, which is a list of `{js, call, _, _}`. */
 function isStack(term: unknown): boolean {
   if (!Array.isArray(term) || term.length === 0) return false;
   return term.every((frame) => isTuple(frame) && frame.length === 4 && String(frame[0]) === 'js');

@@ -1,4 +1,4 @@
-/** The supervisors of a scenario, made from its JSON. */
+/** Builds the supervision tree of a scenario from its JSON. */
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';
 import {
@@ -20,7 +20,7 @@ export interface TreeJson {
   readonly [key: string]: Json;
 }
 
-/** Can be sent. */
+/** The init argument of a supervisor. It can be sent to another thread. */
 interface TreeArgs {
   readonly log: LogRef;
   readonly id: string;
@@ -28,11 +28,11 @@ interface TreeArgs {
   readonly tree: TreeJson;
 }
 
-/** Named as the kit prints the module of its start functions. */
+/** The class is named `$mod` because the recorded answers use that name for the callback module. */
 export class $mod extends Supervisor<TreeArgs> {
   static readonly module: string = import.meta.url;
 
-  /** An init of a supervisor has no use for its process; this one reports. */
+  /** Passes `self` to `init`, which needs it for logging. A supervisor's `init` normally does not receive it. */
   static override runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     return super.runIn(self, { ...(args as TreeArgs), self }, starter, name);
   }
@@ -73,7 +73,7 @@ export function specOf(child: TreeJson, log: Reporter, names: TermNames, dynamic
   return spec as unknown as ChildSpec;
 }
 
-/** A function where all is on one thread, else the same by module: a function cannot go to a supervisor elsewhere. */
+/** Returns a start function on a single thread, and otherwise a module reference, because functions cannot be sent. */
 function startOf(child: TreeJson, log: Reporter, dynamic: boolean): ChildSpec['start'] {
   if (log.ref.agents.length > 0) {
     return { module: import.meta.url, exported: 'kitStart', args: [log.ref, child, dynamic] };
@@ -83,7 +83,7 @@ function startOf(child: TreeJson, log: Reporter, dynamic: boolean): ChildSpec['s
 }
 
 /**
- * Runs in the supervisor.
+ * The start function of every child. It runs in the supervisor's process.
  *
  * @public
  */
