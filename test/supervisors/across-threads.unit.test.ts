@@ -1,4 +1,4 @@
-/** What OTP does, and what has to hold as well when the other process is on another thread. */
+/** OTP's rules for starts, stops and shutdowns must also hold when the other process runs on another thread. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ after(async () => {
 const placed = new URL('placed-counter.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 20_000 };
 
-test('a start and a call are answered before handleContinue holds the thread', () =>
+test('a start and a call get their replies before handleContinue blocks the thread', () =>
   node.run(async () => {
     const [first, second] = [join(folder, 'first'), join(folder, 'second')];
     const started = PlacedBlocker.start({ file: first }, { thread: 1 });
@@ -35,10 +35,10 @@ test('a start and a call are answered before handleContinue holds the thread', (
     await GenServer.stop(await started);
   }));
 
-test('a start that took too long leaves nothing in the mailbox', () =>
+test('a start that times out leaves nothing in the mailbox', () =>
   node.run(async (self) => {
     const file = join(folder, 'late');
-    // the kill that follows the timeout takes its link away first
+    // After the timeout, the link is removed before the child is killed.
     const started = PlacedBlocker.startLink({ file, isInit: true }, { thread: 1, timeoutMs: 200 });
     await until(() => self.processInfo().links.length === 1);
     await until(() => self.processInfo().links.length === 0);
@@ -47,7 +47,7 @@ test('a start that took too long leaves nothing in the mailbox', () =>
     assert.deepEqual(self.processInfo().messages, []);
   }));
 
-test('a class gets the extra arguments and its own, wherever its supervisor is', () =>
+test('a child class receives the extra arguments and its own argument, whichever thread its supervisor is on', () =>
   node.run(async () => {
     for (const thread of [0, 1]) {
       const supervisor = await PlacedExtra.startLink(undefined, { thread });
@@ -57,7 +57,7 @@ test('a class gets the extra arguments and its own, wherever its supervisor is',
     }
   }));
 
-test('what an isolated process sends arrives though it never ends its turn', () =>
+test('messages from an isolated process arrive even if the process never yields', () =>
   node.run(async (self) => {
     const pid = await self.spawn(placed, 'sendAndLoop', [self.pid], { isolated: true });
     try {
@@ -67,7 +67,7 @@ test('what an isolated process sends arrives though it never ends its turn', () 
     }
   }));
 
-test('what a process has sent before it ends its thread comes before its end', () =>
+test('a message that a process sends before it exits its thread arrives before the DOWN', () =>
   node.run(async (self) => {
     for (const place of [{ isolated: true }, { thread: 1 }]) {
       await self.spawnMonitor(placed, 'sendAndExit', [self.pid], place);
@@ -76,7 +76,7 @@ test('what a process has sent before it ends its thread comes before its end', (
     }
   }));
 
-test('an application that kills its tree leaves nothing below a supervisor on another thread', async () => {
+test('an application that kills its tree also kills the children of a supervisor on another thread', async () => {
   const tree = { name: 'far', stopTimeoutMs: 20, children: [PlacedStubborn.childSpec(0, { thread: 1 })] };
   const application = await Application.start(tree, { signals: [], logger: false });
   assert.ok(node.whereis('stubborn'));
@@ -84,7 +84,7 @@ test('an application that kills its tree leaves nothing below a supervisor on an
   await until(() => node.whereis('stubborn') === undefined);
 });
 
-test('nor when there are many of them, and their thread takes its time for each answer', async () => {
+test('killing a tree reaches every descendant when there are many children on a slow thread', async () => {
   const idle = Array.from({ length: 200 }, (_, id) => PlacedEcho.childSpec(0, { id, thread: 1 }));
   const first = PlacedStubborn.childSpec(0, { thread: 1 });
   const start = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false), { trapExit: true });
@@ -95,7 +95,7 @@ test('nor when there are many of them, and their thread takes its time for each 
   await node.run((self) => self.receive(isDown(self.monitor('stubborn')), PATIENCE));
 });
 
-test('a dynamic child whose thread stands still does not lengthen the time that the others have', () =>
+test('a dynamic child on a blocked thread does not extend the shutdown timeout of its siblings', () =>
   node.run(async (self) => {
     const [file, tree] = [join(folder, 'sibling'), await DynamicSupervisor.startLink()];
     const start = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
@@ -109,7 +109,7 @@ test('a dynamic child whose thread stands still does not lengthen the time that 
     await stopped;
   }));
 
-test('a receive beside a start that has timed out does not get its late acknowledgement', () =>
+test('a concurrent receive does not get the late acknowledgment of a start that timed out', () =>
   node.run(async (self) => {
     const file = join(folder, 'late beside');
     const mail = self.receive();
@@ -121,14 +121,14 @@ test('a receive beside a start that has timed out does not get its late acknowle
     assert.equal(await mail, 'mail');
   }));
 
-test('a stop that times out at once is carried out all the same', () =>
+test('a stop that times out immediately still stops the server', () =>
   node.run(async (self) => {
     const { pid, ref } = await PlacedEcho.startMonitor(0, { thread: 1 });
     await assert.rejects(GenServer.stop(pid, undefined, { timeoutMs: 0 }), { code: 'timeout' });
     assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.normal);
   }));
 
-test('and leaves no process behind that waits for a server which hangs', () =>
+test('a stop that times out leaves no helper process waiting for the unresponsive server', () =>
   node.run(async (self) => {
     const deaf = self.spawnLink((own) => own.receive(isDown()));
     const before = new Set(node.scheduler.processes());
@@ -136,7 +136,7 @@ test('and leaves no process behind that waits for a server which hangs', () =>
     await until(() => [...node.scheduler.processes()].every((one) => before.has(one)));
   }));
 
-test('a registry and process groups can be put on a thread', () =>
+test('a registry and a process group scope can run on a worker thread', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'far', keys: 'unique' }, { thread: 1 });
     await PlacedEcho.startLink(7, { name: Registry.via('far', 1) });

@@ -1,4 +1,4 @@
-/** A binary in the place of an object is refused as it is, and not made into a field for each byte. */
+/** A binary that is passed where an object is expected must be rejected, not treated as one field per byte. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, LocalNode, tuple } from '../../runtime/index.ts';
@@ -8,7 +8,7 @@ import { callServer } from '../../supervisors/server/call.ts';
 
 const BYTES = Uint8Array.of(255, 254);
 
-test('as a child specification, and as the flags of a dynamic supervisor', async (t) => {
+test('a binary is rejected as a child spec and as the flags of a dynamic supervisor', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });
   t.after(() => node.stop());
   const supervisor = await Supervisor.startLink({ children: [] });
@@ -19,7 +19,7 @@ test('as a child specification, and as the flags of a dynamic supervisor', async
   );
 });
 
-test('as the limit of a heap', () => {
+test('a binary is rejected as the max_heap_size option', () => {
   assert.deepEqual(
     [BYTES, [], {}].map((value) => isOtpOption(tuple(atom('max_heap_size'), value))),
     [false, false, true],

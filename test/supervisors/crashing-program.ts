@@ -1,4 +1,4 @@
-/** A node with the logger that it has by default, on which everything happens that is logged. */
+/** A program that traces one server and crashes another on a node with the default logger. */
 import { LocalNode } from '../../runtime/index.ts';
 import { GenServer, Supervisor, trace } from '../../supervisors/index.ts';
 import { Seen } from './seen-server.ts';
@@ -12,7 +12,7 @@ await node.run(async (self) => {
   const tree = await Supervisor.startLink({ children }, { self });
   const [child] = await Supervisor.whichChildren(tree, { self });
   GenServer.cast('seen', 'throw', { self });
-  // The supervisor has handled the end when another one runs.
+  // A new pid shows that the supervisor has handled the exit.
   for (let now = child; now?.pid === undefined || child?.pid?.equals(now.pid);) {
     [now] = await Supervisor.whichChildren(tree, { self });
   }

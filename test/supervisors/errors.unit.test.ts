@@ -1,6 +1,6 @@
 /**
- * What a JavaScript program sees when something of it throws in a process: the error as `cause`, with its fields,
- * wherever it ran; and one entry in the log.
+ * When application code throws in a process, the caller gets the error and its fields as `cause`, wherever the process
+ * ran, and the crash is logged once.
  */
 import assert from 'node:assert/strict';
 import { inspect } from 'node:util';
@@ -62,14 +62,14 @@ const places: Readonly<Record<string, StartOptions>> = {
   'another node': { node: B },
 };
 for (const [where, place] of Object.entries(places)) {
-  test(`an init and a call that throw on ${where} reject with the error as cause`, async () => {
+  test(`an init or a call that throws on ${where} rejects with the error as its cause`, async () => {
     await assertCause(Failing.start('init', place), 'start_failed', { server: 'Failing' });
     const server = await Failing.start('call', place);
     await assertCause(Failing.call(server, 'work'), 'exit', { operation: /^call of #Pid/ });
   });
 }
 
-test('so do a task, an agent, and supervisors whose children cannot start', async () => {
+test('a failed task, agent or child start rejects with the error as its cause', async () => {
   const trapping = { trapExit: true };
   await assertCause(
     here.run(() => Task.await(Task.async(failingTask)), trapping),
@@ -98,7 +98,7 @@ test('so do a task, an agent, and supervisors whose children cannot start', asyn
   });
 });
 
-test('who is linked to it is told the error too, and so is who monitors it', async () => {
+test('linked and monitoring processes receive the thrown error', async () => {
   await assertCause(
     run(() => Failing.startLink('init')),
     'exited',
@@ -109,7 +109,7 @@ test('who is linked to it is told the error too, and so is who monitors it', asy
   assert.equal(errorOf('gone'), undefined);
 });
 
-test('a crash is logged once, however many supervisors are above it, also when it is started again', async () => {
+test('a crash is logged once, even under nested supervisors or when the child is restarted', async () => {
   const inner = Supervisor.childSpec({ children: [Failing.childSpec('init')] }, { id: 'inner' });
   await assert.rejects(Supervisor.startLink({ children: [inner] }));
   assert.deepEqual(
@@ -124,7 +124,7 @@ test('a crash is logged once, however many supervisors are above it, also when i
   assert.equal(lines.length, 2, lines.join('\n'));
 });
 
-test('a supervisor that is given something wrong says so in words', async () => {
+test('a supervisor explains an invalid child spec, flag or init result in its error message', async () => {
   const child = Agent.childSpec(() => 0);
   const cases: readonly (readonly [given: unknown, words: RegExp])[] = [
     [
@@ -141,7 +141,7 @@ test('a supervisor that is given something wrong says so in words', async () => 
   for (const [given, words] of cases) await assert.rejects(Supervisor.startLink(given as never), words);
 });
 
-test('a failed start keeps its cause and its words beside what cannot be sent', async () => {
+test('a failed start keeps its cause and message when the child id cannot be sent', async () => {
   const child = { ...Agent.childSpec(() => Promise.reject(new Error('no db'))), id: Failing };
   await assert.rejects(Supervisor.startLink({ children: [child] }), (error: Error) => {
     assert.match(error.message, /child .*Failing.* did not start: no db$/);
@@ -149,7 +149,7 @@ test('a failed start keeps its cause and its words beside what cannot be sent', 
   });
 });
 
-test('what is wrong after the state in Next is shown as it was given', async () => {
+test('an invalid last argument of Next.ok appears in the error as it was given', async () => {
   for (const [after, words] of [
     [500, /500\).*optional last argument is/],
     [{ timeout: 5 }, /timeout: 5/],
@@ -161,7 +161,7 @@ test('what is wrong after the state in Next is shown as it was given', async () 
   }
 });
 
-test('what could never be started is refused by startable or a starter, and not when another node asks for it', async () => {
+test('startable and ChildStarter reject an unsuitable class before any node requests it', async () => {
   const refusal = badarg({ argument: 'class' });
   assert.throws(() => startable(Agent as never), refusal);
   await assert.rejects(

@@ -1,4 +1,4 @@
-/** A server that throws an error with fields of its own, in init or in a call; can be placed anywhere. */
+/** A server that throws an error with custom fields in `init` or in a call. It can run on any thread or node. */
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
 
 export class DbError extends Error {

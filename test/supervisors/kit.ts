@@ -1,4 +1,4 @@
-/** A scheduler of one thread for the tests of this folder, and a process to run a test in. */
+/** Helpers for the tests in this directory: a single-threaded scheduler and a log that tests can wait on. */
 import { after } from 'node:test';
 import { realEnv } from '../../runtime/env.ts';
 import { releaseDefaultScheduler, setDefaultScheduler } from '../../runtime/node/default.ts';
@@ -9,11 +9,11 @@ import { Exit } from '../../runtime/term/exit-reason.ts';
 import { isTagged } from '../../runtime/term/tuple.ts';
 
 export interface TestNode {
-  /** Runs `fn` in a fresh process that traps exits; settles as it does. */
+  /** Runs `fn` in a new process that traps exits, and settles with its result. */
   run<T>(fn: (self: Self) => Promise<T>): Promise<T>;
 }
 
-/** For all tests of a file. */
+/** Creates a scheduler and makes it the default one. Call it at the top level to share it among a file's tests. */
 export function createTestNode(): TestNode {
   const scheduler = createScheduler({ nodeName: nameAtom('test@127.0.0.1'), creation: 1, env: realEnv });
   setDefaultScheduler(scheduler);
@@ -29,11 +29,11 @@ export function createTestNode(): TestNode {
   };
 }
 
-/** Collects what processes report, and waits for it. */
+/** Collects lines from processes and lets a test wait for them. */
 export interface Log {
   readonly lines: string[];
   add(line: string): void;
-  /** Resolves when there are that many lines. Rejects after ten seconds with what there is. */
+  /** Resolves when the log has `count` lines. Rejects after ten seconds. */
   until(count: number): Promise<string[]>;
 }
 
@@ -64,7 +64,7 @@ export function createLog(): Log {
   };
 }
 
-/** `{Why, Stack}` of a process that crashed: the name of the error. */
+/** Returns the message of the error in the exit reason `{Error, Stack}` of a crashed process. */
 export function crashName(reason: unknown): string | undefined {
   const [why] = isTagged(reason, (reason as readonly unknown[])[0], 2) ? (reason as readonly unknown[]) : [];
   return why instanceof Error ? why.message : undefined;

@@ -1,11 +1,14 @@
-/** Whether the time of some work grows as its amount does. */
+/** Assertions that the cost of some work grows linearly with its size. */
 import assert from 'node:assert/strict';
 
 const ROUNDS = 5;
-/** Twice when linear, four times and more when quadratic. */
+/** Doubling the size doubles the time of linear work and quadruples the time of quadratic work. */
 const RATIO_MAX = 3.5;
 
-/** By processor time, which a busy machine does not lengthen much: the shortest of so many rounds as it takes. */
+/**
+ * Compares the work at sizes `count` and `2 * count`. It measures CPU time, which depends little on the machine's load,
+ * and takes the minimum over several rounds if necessary.
+ */
 export async function assertLinear(count: number, work: (count: number) => Promise<void>): Promise<void> {
   let [once, twice] = [Infinity, Infinity];
   for (let round = 0; round < ROUNDS; round++) {
@@ -13,10 +16,13 @@ export async function assertLinear(count: number, work: (count: number) => Promi
     twice = Math.min(twice, await timeOf(() => work(2 * count)));
     if (twice < RATIO_MAX * once) return;
   }
-  assert.fail(`${count} take ${once} ms, twice as many ${twice} ms`);
+  assert.fail(`Size ${count} took ${once} ms, but twice that size took ${twice} ms`);
 }
 
-/** For work that costs much besides, where twice as much would not tell: eight times when linear, up to 64 when not. */
+/**
+ * Compares the work at sizes `count` and `8 * count`, for work whose overhead would hide the effect of doubling. The
+ * ratio is 8 for linear work and up to 64 for quadratic work.
+ */
 export async function assertLinearFar(count: number, work: (count: number) => Promise<void>): Promise<void> {
   let [few, many] = [Infinity, Infinity];
   for (let round = 0; round < 3; round++) {
@@ -24,7 +30,7 @@ export async function assertLinearFar(count: number, work: (count: number) => Pr
     many = Math.min(many, await timeOf(() => work(8 * count)));
     if (many < 18 * few) return;
   }
-  assert.fail(`${count} take ${few} ms, eight times as many ${many} ms`);
+  assert.fail(`Size ${count} took ${few} ms, but eight times that size took ${many} ms`);
 }
 
 export async function timeOf(work: () => Promise<void>): Promise<number> {

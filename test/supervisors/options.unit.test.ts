@@ -1,4 +1,4 @@
-/** Options that there are not: each function refuses them, and says which there are. Nothing has been done then. */
+/** Every function rejects unknown options. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { LocalNode, type Pid, type Self } from '../../runtime/index.ts';
@@ -12,7 +12,7 @@ after(() => node.stop());
 
 const id = 'child';
 const start = (self: Self): Pid => self.spawnLink(() => undefined);
-/** What programs in JavaScript write. */
+/** Bypasses the type checker, as a JavaScript caller would. */
 const loose = (options: object): never => options as never;
 const wrong = loose({ timeout: 5 });
 const KNOWN = { self: undefined, timeoutMs: undefined };
@@ -48,21 +48,21 @@ const calls: readonly (readonly [what: string, call: (self: Self) => unknown])[]
 ];
 
 for (const [what, call] of calls) {
-  test(`${what} refuses an option that there is not`, () =>
+  test(`an unknown option is rejected by ${what}`, () =>
     node.run(async (self) => {
       const details = what === 'monitor' ? { argument: 'options' } : { condition: 'unknown_option' };
       await assert.rejects(async () => call(self), badarg({ operation: what, ...details }));
     }));
 }
 
-test('control: options that there are, also without a value, are taken', () =>
+test('known options are accepted, even when they are undefined', () =>
   node.run(async () => {
     const agent = await Agent.start(() => 1, loose(KNOWN));
     assert.equal(await Agent.get(agent, (state) => state, loose(KNOWN)), 1);
     await Agent.stop(agent, undefined, loose(KNOWN));
   }));
 
-test('flags of supervisors and fields of child specs that there are not fail the start, which says why', () =>
+test('an unknown supervisor flag or child spec field fails the start with a message that names it', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const flags = { intensty: 5, children: [] };

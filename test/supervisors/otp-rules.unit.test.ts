@@ -1,4 +1,4 @@
-/** Rules of OTP 25 that the recorded scenarios do not touch; each was tried with a real `erl` first. */
+/** Rules of OTP 25 that the conformance scenarios do not cover. Each rule was checked against real Erlang. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDown, isExit } from '../../runtime/process/message.ts';
@@ -37,7 +37,7 @@ const PATIENCE = { timeoutMs: 60_000 };
 
 const node = createTestNode();
 
-/** Ends with what it is sent. */
+/** A worker that exits with the first message it receives as the reason. */
 const worker = (restart: Restart, significant = false): ChildSpec => ({
   id: 'worker',
   start: (self) => self.spawnLink(async (own) => own.exit(await own.receive())),
@@ -53,7 +53,7 @@ async function startTwo(autoShutdown: AutoShutdown, restart: Restart): Promise<[
 }
 
 for (const restart of ['temporary', 'transient'] as const) {
-  test(`a simpleOneForOne of significant ${restart} children ends with the first or the last of them`, () =>
+  test(`a simpleOneForOne supervisor shuts down when any or all of its significant ${restart} children have exited`, () =>
     node.run(async (self) => {
       const [any, one] = await startTwo('anySignificant', restart);
       self.send(one, Exit.normal);
@@ -68,7 +68,7 @@ for (const restart of ['temporary', 'transient'] as const) {
     }));
 }
 
-test('a significant child whose restart failed, and was then ignored, does not keep its supervisor', () =>
+test('a significant child whose restart failed and then returned ignore does not prevent auto shutdown', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const pids: Pid[] = [];
@@ -85,7 +85,7 @@ test('a significant child whose restart failed, and was then ignored, does not k
     assert.equal((await self.receive(isExit(tree), PATIENCE)).reason, Exit.shutdown);
   }));
 
-test('a significant dynamic child that is restarted, or told to end, takes nobody with it', () =>
+test('restarting or terminating a significant dynamic child does not shut down its supervisor', () =>
   node.run(async (self) => {
     const [tree, first, second] = await startTwo('anySignificant', 'transient');
     const monitor = self.monitor(first);
@@ -97,7 +97,7 @@ test('a significant dynamic child that is restarted, or told to end, takes nobod
     await Supervisor.stop(tree);
   }));
 
-test('who asked a supervisor for a child exits with {killed, {gen_server, call, _}} when it is killed over the start', () =>
+test('startChild fails with {killed, {gen_server, call, _}} if the supervisor is killed during the start', () =>
   node.run(async (self) => {
     const tree = await Supervisor.startLink({ children: [] });
     const never = new Promise<Pid>(() => undefined);
@@ -113,7 +113,7 @@ test('who asked a supervisor for a child exits with {killed, {gen_server, call, 
     assert.deepEqual([why, call[0], call[1]], [Exit.killed, atom('gen_server'), atom('call')]);
   }));
 
-test('children that have ids are not known by their pids', () =>
+test('a supervisor with static children does not look them up by pid', () =>
   node.run(async (self) => {
     const tree = await Supervisor.startLink({ children: [worker('permanent')] });
     const [child] = await Supervisor.whichChildren(tree);
@@ -125,7 +125,7 @@ test('children that have ids are not known by their pids', () =>
     await Supervisor.stop(tree);
   }));
 
-test('the second argument of checkChildSpecs must be an auto-shutdown', () => {
+test('the second argument of checkChildSpecs must be an autoShutdown value', () => {
   const specs = [worker('temporary', true)];
   Supervisor.checkChildSpecs(specs, 'anySignificant');
   const check = (wrong: unknown): void => Supervisor.checkChildSpecs(specs, wrong as AutoShutdown);
@@ -133,12 +133,12 @@ test('the second argument of checkChildSpecs must be an auto-shutdown', () => {
   assert.throws(() => check(5), { reason: tuple(atom('badarg'), 5) });
 });
 
-test('and the first a list', () => {
+test('the first argument of checkChildSpecs must be a list', () => {
   for (const wrong of [atom('child'), '', { id: 1 }, tuple()])
     assert.throws(() => Supervisor.checkChildSpecs(wrong as never), { reason: tuple(atom('badarg'), wrong) });
 });
 
-/** Keeps what it is told, newest first. */
+/** Stores the messages that it receives, newest first. */
 class Listener extends GenServer<readonly unknown[]> {
   override init(): InitResult<readonly unknown[]> {
     return Next.ok([]);
@@ -148,7 +148,7 @@ class Listener extends GenServer<readonly unknown[]> {
   }
 }
 
-test('a server started without a link is its own parent: an EXIT in its own name ends it, any other is a message', () =>
+test('an unlinked server is its own parent, so only an EXIT from its own pid stops it', () =>
   node.run(async (self: Self) => {
     const EXIT = atom('EXIT');
     for (const isSuspended of [false, true]) {
@@ -169,7 +169,7 @@ test('a server started without a link is its own parent: an EXIT in its own name
     assert.equal((await self.receive(isExit(linked), PATIENCE)).reason, 'y');
   }));
 
-test('one that is started with a monitor has its starter for its parent, without a link', () =>
+test('startMonitor makes the caller the parent of the server without linking them', () =>
   node.run(async (self: Self) => {
     const { pid, ref } = await Listener.startMonitor();
     assert.ok((await getStatus(pid)).parent.equals(self.pid));
@@ -193,7 +193,7 @@ class Clock extends GenStateMachine<string, readonly unknown[], Call<'told', unk
   }
 }
 
-test('the last word about a timeout in a transition counts: an update is one of what ran before it', () =>
+test('the last action on a timeout in a transition wins, and an update refers to the timeout from before the transition', () =>
   node.run(async () => {
     const clock = await Clock.start();
     const hour = 3_600_000;

@@ -1,4 +1,4 @@
-/** What OTP 25 does around starts and ends that its kits have no scenario for. */
+/** Rules of OTP 25 for starting and terminating that the conformance scenarios do not cover. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -25,7 +25,7 @@ class Keeper extends GenServer<unknown, never, never, unknown, unknown> {
   }
 }
 
-test('the hooks of a tree that has ended by itself are called too', () =>
+test('the stop hooks are also called for a tree that has already exited', () =>
   node.run(async (self) => {
     const seen: string[] = [];
     const trees = ['a', 'b'].map((name) => ({
@@ -41,7 +41,7 @@ test('the hooks of a tree that has ended by itself are called too', () =>
     assert.deepEqual(seen, ['prepare b', 'stopped b', 'prepare a', 'stopped a']);
   }));
 
-test('a class as a template loses none of the arguments of a start', () =>
+test('a class that serves as a child template receives all start arguments', () =>
   node.run(async (self) => {
     const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children: [Keeper.childSpec(0)] }, { self });
     const stateWith = async (...args: number[]): Promise<unknown> =>
@@ -49,7 +49,7 @@ test('a class as a template loses none of the arguments of a start', () =>
     assert.deepEqual([await stateWith(), await stateWith(1), await stateWith(1, 2)], [0, 1, [1, 2]]);
   }));
 
-test('a machine may throw what its init returns; after replaceState its terminate sees the newest state', () =>
+test('a state machine may throw its init result, and terminate sees the latest state after replaceState', () =>
   node.run(async (self) => {
     let last: unknown;
     class Machine extends GenStateMachine<string, number> {
@@ -71,7 +71,7 @@ test('a machine may throw what its init returns; after replaceState its terminat
     assert.deepEqual(last, ['b', 11]);
   }));
 
-test('a machine that was killed while it handled an event enters no state', () =>
+test('a state machine that is killed while it handles an event does not enter the next state', () =>
   node.run(async (self) => {
     const entered: string[] = [];
     class Machine extends GenStateMachine<string, number> {

@@ -1,4 +1,4 @@
-/** Servers and supervisors that tests start on other threads by their module. */
+/** Servers and supervisors that tests start on other threads. */
 import { existsSync } from 'node:fs';
 import type { Self } from '../../runtime/process/self.ts';
 import { pidThread, type Pid } from '../../runtime/term/pid.ts';
@@ -33,12 +33,12 @@ export class PlacedDynamic extends DynamicSupervisor {
   static readonly module: string = import.meta.url;
 }
 
-/** Calls a counter by its global name and says on which thread it is. */
+/** Calls a counter by its global name, and sends the counter's thread and its own thread to `to`. */
 export async function askByName(self: Self, to: Pid, name: unknown): Promise<void> {
   self.send(to, ['thread', await PlacedCounter.call({ global: name }, 'thread'), pidThread(self.pid)]);
 }
 
-/** Answers with what its init was given. */
+/** Replies with the argument of its `init`. */
 export class PlacedEcho extends GenServer<unknown, Call<'get', unknown>, never, unknown, unknown> {
   static readonly module: string = import.meta.url;
 
@@ -51,7 +51,7 @@ export class PlacedEcho extends GenServer<unknown, Call<'get', unknown>, never, 
   }
 }
 
-/** Holds its thread until the file is there: in `init`, or after its start and after each answer. */
+/** Blocks its thread until a file exists: after its start, after each reply and, with `isInit`, in `init`. */
 export class PlacedBlocker extends GenServer<
   string,
   Call<string, 'ok'>,
@@ -98,7 +98,7 @@ export function sendAndLoop(self: Self, to: Pid): void {
   blockUntil('');
 }
 
-/** Its child, `stubborn`, ends only when it is killed. */
+/** A supervisor whose child, registered as `stubborn`, exits only when it is killed. */
 export class PlacedStubborn extends Supervisor<number> {
   static readonly module: string = import.meta.url;
   override init(_start: number): SupervisorInit {
@@ -107,7 +107,7 @@ export class PlacedStubborn extends Supervisor<number> {
   }
 }
 
-/** Each turn of its thread takes 5 ms, for as long as somebody has that name. */
+/** Blocks each event loop turn of its thread for 5 ms, for as long as the name is registered. */
 export async function dawdleBeside(self: Self, name: string): Promise<void> {
   while (self.whereis(name) !== undefined) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);

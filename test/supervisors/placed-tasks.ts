@@ -1,4 +1,4 @@
-/** What tests run on other threads by its name. */
+/** Exported functions that tests run on other threads. */
 import type { Pid } from '../../runtime/term/pid.ts';
 import { pidThread } from '../../runtime/term/pid.ts';
 import type { Self } from '../../runtime/process/self.ts';
@@ -8,7 +8,7 @@ export function double(value: number): number {
   return value * 2;
 }
 
-/** The body of a task. */
+/** A task that returns its thread number plus `add`. */
 export function threadOf(self: Self, add: number): number {
   return pidThread(self.pid) + add;
 }
@@ -21,7 +21,7 @@ export async function askAgent(self: Self, to: Pid): Promise<void> {
   self.send(to, [code, doubled]);
 }
 
-/** Looks around in a registry of another thread, registers there, and stays until it is told to go. */
+/** Queries a registry on another thread, registers in it, and then waits for a message. */
 export async function useRegistry(self: Self, to: Pid): Promise<void> {
   const entries = await Registry.lookup('far_registry', 'taken', { self });
   const count = await GenServer.call(Registry.via('far_registry', 'counter'), 'get', { self });
@@ -30,12 +30,12 @@ export async function useRegistry(self: Self, to: Pid): Promise<void> {
   await self.receive();
 }
 
-/** Fails with what it was given. */
+/** Exits with the given reason. */
 export function leave(self: Self, reason: unknown): never {
   return self.exit(reason);
 }
 
-/** Says who it is and waits for ever. */
+/** Sends its pid to `to` and waits forever. */
 export async function linger(self: Self, to: Pid): Promise<void> {
   self.send(to, self.pid);
   await self.receive(() => false);

@@ -1,4 +1,4 @@
-/** A peer may end ordinary processes, also those that the application does not know of. */
+/** Tests the effect of outside interference: a killed stream process, a stopped node, and a peer's system messages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Exit, LocalNode, type Pid } from '../../runtime/index.ts';
@@ -22,7 +22,7 @@ test('a stream whose process is killed rejects, and closes its source', PATIENCE
   assert.equal((await source.next()).done, true);
 });
 
-test('who waits for a stream when its node stops is not thrown at', PATIENCE, async () => {
+test('a pending read of a stream does not reject when its node stops', PATIENCE, async () => {
   const node = await LocalNode.start({ threads: 0 });
   const next = Task.asyncStream([1], (_, task) => task.receive()).next();
   await new Promise(setImmediate);
@@ -31,18 +31,22 @@ test('who waits for a stream when its node stops is not thrown at', PATIENCE, as
 });
 
 for (const threads of [0, 2])
-  test(`a peer reads the state of a server and cannot replace it, threads ${threads}`, PATIENCE, async (t) => {
-    const options = { cookie: 'far', epmd: { port: await freePort() } };
-    const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1', threads });
-    const server = await Seen.start(undefined, { thread: threads });
-    const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1', threads: 0 });
-    t.after(() => Promise.all([own.stop(), peer.stop()]));
-    await peer.run(async (self) => {
-      await assert.rejects(
-        replaceState(server, () => 'mine', { self }),
-        { code: 'notsup' },
-      );
-      assert.deepEqual(await getState(server, { self }), { count: 7 });
-    });
-    assert.equal(await own.run((self) => replaceState(server, () => 'own', { self })), 'own');
-  });
+  test(
+    `a peer can read the state of a server but cannot replace it, with ${threads} worker threads`,
+    PATIENCE,
+    async (t) => {
+      const options = { cookie: 'far', epmd: { port: await freePort() } };
+      const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1', threads });
+      const server = await Seen.start(undefined, { thread: threads });
+      const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1', threads: 0 });
+      t.after(() => Promise.all([own.stop(), peer.stop()]));
+      await peer.run(async (self) => {
+        await assert.rejects(
+          replaceState(server, () => 'mine', { self }),
+          { code: 'notsup' },
+        );
+        assert.deepEqual(await getState(server, { self }), { count: 7 });
+      });
+      assert.equal(await own.run((self) => replaceState(server, () => 'own', { self })), 'own');
+    },
+  );

@@ -1,4 +1,4 @@
-/** Crash, supervisor and trace reports: what is reported, what is not, that each comes once, and where the log goes. */
+/** Tests crash, supervisor and trace reports: which events are reported, their contents, and how they are logged. */
 import assert from 'node:assert/strict';
 import type { Channel } from 'node:diagnostics_channel';
 import { after, before, test, type TestContext } from 'node:test';
@@ -31,7 +31,7 @@ const PLACED = new URL('./seen-server.js', import.meta.url).href;
 let node: LocalNode;
 const log = new LogRecorder();
 before(async () => {
-  // On a busy machine a thread may well be held up; here that is nobody's concern.
+  // A busy machine can block a thread. The high threshold keeps those warnings out of the log.
   node = await LocalNode.start({ threads: 1, logger: log.logger, longScheduleMs: 60_000 });
 });
 after(() => node.stop());
@@ -53,7 +53,7 @@ function watch<T>(t: TestContext, channel: Channel<unknown, T>): Watch<T> {
   return { reports, until: (count) => arrivals.until(count).then(() => reports) };
 }
 
-/** Starts a server, sends it `message` and waits for its end. */
+/** Starts a server, casts `message` to it and waits for it to exit. */
 async function endBy(self: Self, message: unknown, thread?: number): Promise<{ pid: Pid; reason: unknown }> {
   const options = { self, ...(thread === undefined ? {} : { thread }) };
   const pid = await Seen.start(undefined, options);
@@ -71,7 +71,7 @@ for (const thread of [0, 1]) {
       GenServer.cast(named, 'inc', { self });
       GenServer.cast(named, 'throw', { self });
       await self.receive(isDown(monitor));
-      // What comes from one thread comes in order: a second report of the first crash would be before this one.
+      // Reports from one thread arrive in order, so a duplicate of the first report would precede the next one.
       const { pid: last } = await endBy(self, 'exit', thread);
       const [first, second, ...more] = await crashes.until(2);
       assert.deepEqual([more.length, String(second?.pid)], [0, String(last)]);
@@ -84,7 +84,7 @@ for (const thread of [0, 1]) {
     }));
 }
 
-test('what a server ends with of its own accord is a crash unless it was meant, bad returns and failed inits too', (t) =>
+test('an abnormal stop, a bad return value and a failed init are reported as crashes, but a normal stop is not', (t) =>
   node.run(async (self) => {
     const crashes = watch(t, crashChannel);
     for (const message of ['exit', 'because', 'nonsense', Exit.normal, Exit.shutdown, tuple(Exit.shutdown, 1)]) {
@@ -98,7 +98,7 @@ test('what a server ends with of its own accord is a crash unless it was meant, 
     assert.equal(crashes.reports[3]?.server?.lastMessage, undefined);
   }));
 
-test('ends that come from others are no crashes: kills, links, the parent, an exit of a plain process', (t) =>
+test("a kill, a linked exit, a parent's exit and an explicit exit of a plain process are not reported as crashes", (t) =>
   node.run(async (self) => {
     const crashes = watch(t, crashChannel);
     const killed = await Seen.start(undefined, { self });
@@ -117,7 +117,7 @@ test('ends that come from others are no crashes: kills, links, the parent, an ex
     );
   }));
 
-test('an error in a plain process is a crash with what is in its mailbox', (t) =>
+test('an error in a plain process is reported as a crash, with its mailbox', (t) =>
   node.run(async (self) => {
     const crashes = watch(t, crashChannel);
     const pid = self.spawn(async function faulty(own: Self) {
@@ -130,7 +130,7 @@ test('an error in a plain process is a crash with what is in its mailbox', (t) =
   }));
 
 for (const thread of [0, 1]) {
-  test(`the report of a plain process on thread ${thread} says all that there is to know of it, and so does the log`, (t) =>
+  test(`the crash report and log entry of a plain process on thread ${thread} include its name, mailbox, links and monitors`, (t) =>
     node.run(async (self) => {
       const crashes = watch(t, crashChannel);
       const pid = await self.spawn(PLACED, 'faulty', [self.pid], { thread });
@@ -161,7 +161,7 @@ for (const thread of [0, 1]) {
     }));
 }
 
-test('a state that cannot be sent goes from a worker thread as its description', (t) =>
+test('a crash report from a worker thread describes a state that cannot be sent', (t) =>
   node.run(async (self) => {
     const crashes = watch(t, crashChannel);
     const pid = await Seen.start(undefined, { self, thread: 1 });
@@ -171,7 +171,7 @@ test('a state that cannot be sent goes from a worker thread as its description',
     assert.match(JSON.stringify(report?.server?.state), /<function fn>/);
   }));
 
-test('a supervisor reports children that end, that do not start, and that it gives up', (t) =>
+test('a supervisor reports child exits, start errors and exceeding its restart intensity', (t) =>
   node.run(async (self) => {
     const reports = watch(t, supervisorChannel);
     self.trapExit(true);
@@ -191,7 +191,7 @@ test('a supervisor reports children that end, that do not start, and that it giv
     assert.equal(reports.reports[0]?.registeredName, atom('seen_tree'));
   }));
 
-test('dynamic children that do not end as told are reported: each by itself, and once for all at the end', (t) =>
+test('a dynamic child that misses its shutdown timeout is reported, and at supervisor shutdown all such children share one report', (t) =>
   node.run(async (self) => {
     const reports = watch(t, supervisorChannel);
     const deaf = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
@@ -210,7 +210,7 @@ test('dynamic children that do not end as told are reported: each by itself, and
     assert.deepEqual(seen, ['shutdown_error killed deaf', 'shutdown_error killed deaf']);
   }));
 
-test('a traced server on a worker thread reports what it takes and answers, until it is told not to', (t) =>
+test('a traced server on a worker thread reports its requests and replies until tracing is turned off', (t) =>
   node.run(async (self) => {
     const reports = watch(t, traceChannel);
     const pid = await Seen.start(undefined, { self, thread: 1 });
@@ -229,7 +229,7 @@ test('a traced server on a worker thread reports what it takes and answers, unti
     assert.equal(reports.reports[1]?.message, 'hello');
   }));
 
-test('the logger of the node gets every report of its threads', () =>
+test("the node's logger receives the reports of worker threads", () =>
   node.run(async (self) => {
     const { pid } = await endBy(self, 'throw', 1);
     const fields = {
@@ -241,7 +241,7 @@ test('the logger of the node gets every report of its threads', () =>
     await until(() => log.has('process_crashed', fields), log.describe);
   }));
 
-test('a child that ends by a shutdown and says why is no warning', () =>
+test('a child that exits with {shutdown, Reason} is logged at the info level', () =>
   node.run(async (self) => {
     const start = (own: Self): Pid => own.spawnLink((child) => child.receive());
     const supervisor = await Supervisor.startLink({ children: [{ id: 'planned', start }] }, { self });
@@ -254,7 +254,7 @@ test('a child that ends by a shutdown and says why is no warning', () =>
     );
   }));
 
-test('a child that is taken along by the crash of another process is named in the log', () =>
+test('a child that is killed by the crash of another process is named in the log', () =>
   node.run(async (self) => {
     const work = (child: Self): Promise<unknown> => (
       child.spawnLink(() => assert.fail('of its task')),
@@ -272,7 +272,7 @@ test('a child that is taken along by the crash of another process is named in th
     await Supervisor.stop(supervisor);
   }));
 
-test('without a logger of its own a node writes to stderr, with time and level, what its processes report', async (t) => {
+test('the default logger writes reports to stderr with a timestamp and level', async (t) => {
   const program = startProgram(t, process.execPath, [fileURLToPath(new URL('./crashing-program.js', import.meta.url))]);
   assert.equal(await program.ended(), 0);
   const time = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z /gm;
@@ -293,7 +293,7 @@ test('without a logger of its own a node writes to stderr, with time and level, 
   );
 });
 
-test('no line reaches a logger with control characters, whoever writes it', () => {
+test('control characters are escaped before a line reaches the logger', () => {
   const lines: string[] = [];
   const table = { quoted: error((fields: { detail: string }) => fields.detail) };
   const line = logLine<{ quoted: { detail: string } }>(table, 'a@h', {
@@ -304,7 +304,7 @@ test('no line reaches a logger with control characters, whoever writes it', () =
   assert.deepEqual(lines, ['x\\u001b[2J\\u000d\n    forged']);
 });
 
-test('a logger is a function, or has the methods of pino, as a function may too', async () => {
+test("a logger can be a function, an object with pino's methods, or a function with those methods", async () => {
   const lines: string[] = [];
   const take = (level: string, _text: string, { code }: LogFields): void => void lines.push(`${level} ${code}`);
   const method = (level: string) => (fields: LogFields, text: string) => take(level, text, fields);

@@ -1,7 +1,4 @@
-/**
- * What process groups, registries and supervisors cost grows as what is in them does: twice as many processes take
- * about twice the time, not four times.
- */
+/** The cost of process groups, registries, supervisors and tasks must grow linearly with the number of processes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -41,12 +38,12 @@ const node = createTestNode();
 const waiting = (self: Self, count: number): Pid[] =>
   Array.from({ length: count }, () => self.spawn((own) => own.receive()));
 
-/** What their ends set off is done when the next call is answered. */
+/** Kills the processes. A server has handled their exits by the time it replies to the next call. */
 function endAll(self: Self, pids: readonly Pid[]): void {
   for (const pid of pids) self.exit(pid, Exit.kill);
 }
 
-test('processes that are each in a group of their own end', () =>
+test('processes that are each in their own group join and exit in linear time', () =>
   assertLinear(3000, (count) =>
     node.run(async (self) => {
       await Pg.startLink();
@@ -58,7 +55,7 @@ test('processes that are each in a group of their own end', () =>
     }),
   ));
 
-test('processes register under one key, and end', () =>
+test('processes register under one duplicate key and exit in linear time', () =>
   assertLinear(8000, (count) =>
     node.run(async (self) => {
       await Registry.startLink({ name: 'subscribers', keys: 'duplicate' });
@@ -76,7 +73,7 @@ test('processes register under one key, and end', () =>
     }),
   ));
 
-test('children of a supervisor are started, ended and deleted by their ids', () =>
+test('a supervisor starts, terminates and deletes children by id in linear time', () =>
   assertLinear(2000, (count) =>
     node.run(async (self) => {
       const supervisor = await Supervisor.startLink({ strategy: 'oneForOne', children: [] }, { self });
@@ -100,23 +97,26 @@ const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i);
 
 const MANY = 200;
 
-/** With a message in its mailbox behind all that `fill` has caused: that one is not looked at for each of them. */
+/**
+ * Queues a sentinel message behind the messages that `fill` causes, and asserts that the supervisor does not inspect
+ * the sentinel once for each of them.
+ */
 async function assertNoSearch<T>(self: Self, supervisor: Pid, fill: () => Promise<T>, behind?: () => void): Promise<T> {
   const process = innerOf(self).scheduler.find(supervisor);
   assert.ok(process !== undefined);
   await suspend(supervisor, { self });
   const done = fill();
-  await until(() => process.mailCount >= MANY, 'its mailbox does not fill');
+  await until(() => process.mailCount >= MANY, "the supervisor's mailbox to fill");
   let looks = 0;
   process.deliver(new Proxy({}, { getPrototypeOf: () => (looks++, Object.prototype) }));
   behind?.();
   await resume(supervisor, { self });
   await Supervisor.countChildren(supervisor, { self });
-  assert.ok(looks < MANY / 2, `${looks} looks`);
+  assert.ok(looks < MANY / 2, `the sentinel was inspected ${looks} times`);
   return done;
 }
 
-test('a supervisor that is asked by many at once to start children, or to end them, does not search its mailbox', () =>
+test('a supervisor does not scan its mailbox for each of many concurrent start and terminate requests', () =>
   node.run(async (self) => {
     const supervisor = await DynamicSupervisor.startLink({}, { self });
     const ask = <T>(one: (i: number) => Promise<T>): Promise<T[]> =>
@@ -127,7 +127,7 @@ test('a supervisor that is asked by many at once to start children, or to end th
     await Supervisor.stop(supervisor);
   }));
 
-test('nor does one that is asked to end children which have ended since', () =>
+test('a supervisor does not scan its mailbox for each request to terminate a child that has already exited', () =>
   node.run(async (self) => {
     const children = upTo(MANY).map((id) => Idle.childSpec(false, { id }));
     const supervisor = await Supervisor.startLink({ children }, { self });
@@ -139,12 +139,12 @@ test('nor does one that is asked to end children which have ended since', () =>
     await Supervisor.stop(supervisor);
   }));
 
-test('a backlog is not searched for what was asked for after it', () =>
+test('waiting for a reply does not scan messages that arrived before the request', () =>
   node.run(async (self) => {
     await Pg.startLink();
     const supervisor = await DynamicSupervisor.startLink({}, { self });
     let looks = 0;
-    // an array, as each kind of answer is
+    // The sentinel is an array, as every kind of reply is.
     const watched = new Proxy(tuple(1, 2), { get: (...args) => (looks++, Reflect.get(...args) as unknown) });
     innerOf(self).scheduler.find(self.pid)?.deliver(watched);
     looks = 0;
@@ -159,7 +159,7 @@ test('a backlog is not searched for what was asked for after it', () =>
     await Pg.stop();
   }));
 
-test('a task that is kept does not keep the mail that was there at its start', () =>
+test('a task handle does not retain the messages that were in the mailbox when the task started', () =>
   node.run(async (self) => {
     const tasks: Task[] = [];
     const before = heapKept();
@@ -169,11 +169,11 @@ test('a task that is kept does not keep the mail that was there at its start', (
       await Task.await(tasks[i] as Task);
       while (self.messageQueueLen > 0) await self.receive();
     }
-    await setImmediate(); // what is weak is kept until the end of a turn
-    assert.ok(heapKept() - before < 10_000_000, `${tasks.length} tasks keep their mail`);
+    await setImmediate(); // The target of a WeakRef stays alive until the end of the turn.
+    assert.ok(heapKept() - before < 10_000_000, `${tasks.length} tasks retain old messages`);
   }));
 
-test('results of tasks are found on both sides of other mail', () =>
+test('task results are found both before and after an unrelated message', () =>
   node.run(async (self) => {
     self.send(self.pid, 'first');
     const early = Task.async(() => 1);
@@ -182,7 +182,7 @@ test('results of tasks are found on both sides of other mail', () =>
     assert.deepEqual(await Task.awaitMany([Task.async(() => 2), early]), [2, 1]);
   }));
 
-test('nor does one whose children all end at once, and are started again', () =>
+test('a supervisor does not scan its mailbox for each child when all children exit at once and are restarted', () =>
   node.run(async (self) => {
     const children = upTo(MANY).map((id) => Idle.childSpec(false, { id }));
     const supervisor = await Supervisor.startLink({ intensity: MANY, children }, { self });
@@ -192,7 +192,7 @@ test('nor does one whose children all end at once, and are started again', () =>
     await Supervisor.stop(supervisor);
   }));
 
-test('nor one that ends all for one, and finds them gone', () =>
+test('a oneForAll restart does not scan the mailbox for each child that has already exited', () =>
   node.run(async (self) => {
     const children = upTo(2 * MANY).map((id) => Idle.childSpec(false, { id, shutdown: 'brutalKill' }));
     const supervisor = await Supervisor.startLink({ strategy: 'oneForAll', children }, { self });
@@ -203,7 +203,7 @@ test('nor one that ends all for one, and finds them gone', () =>
     await Supervisor.stop(supervisor);
   }));
 
-test('what comes behind a mark is found, also when the mail at the mark has been taken', () =>
+test('messages after a mailbox mark are found even if the message at the mark has been removed', () =>
   node.run(async (self) => {
     const inner = innerOf(self);
     const isNumber = (message: unknown): message is number => typeof message === 'number';
@@ -216,7 +216,7 @@ test('what comes behind a mark is found, also when the mail at the mark has been
     assert.deepEqual(self.processInfo().messages, ['other']);
   }));
 
-test('a dynamic supervisor stops children that have different times for it', () =>
+test('a dynamic supervisor stops children with different shutdown timeouts in linear time', () =>
   assertLinearFar(2500, (count) =>
     node.run(async (self) => {
       const supervisor = await DynamicSupervisor.startLink({}, { self });
@@ -227,7 +227,7 @@ test('a dynamic supervisor stops children that have different times for it', () 
     }),
   ));
 
-test('significant children end one after the other, and with the last their supervisor', () =>
+test('a supervisor handles the exits of all its significant children in linear time', () =>
   assertLinearFar(4000, (count) =>
     node.run(async (self) => {
       const pids: Pid[] = [];
@@ -239,7 +239,7 @@ test('significant children end one after the other, and with the last their supe
     }),
   ));
 
-test('tasks are awaited in another order than that in which they end, by one that gets their EXITs too', () =>
+test('a process that traps exits awaits tasks in reverse order of completion in linear time', () =>
   assertLinearFar(1500, (count) =>
     node.run(async () => {
       const tasks = (): Task<number>[] => upTo(count).map((i) => Task.async(() => i));
@@ -249,7 +249,7 @@ test('tasks are awaited in another order than that in which they end, by one tha
     }),
   ));
 
-test('a stream has many tasks at once, in their order and as they come', () =>
+test('an ordered or unordered stream runs many concurrent tasks in linear time', () =>
   assertLinearFar(1500, (count) =>
     node.run(async () => {
       for (const ordered of [true, false]) {
@@ -261,7 +261,7 @@ test('a stream has many tasks at once, in their order and as they come', () =>
     }),
   ));
 
-test('a stream keeps nothing of the tasks that have ended behind one that still runs', () =>
+test('an unordered stream does not retain finished tasks while an earlier task is still running', () =>
   node.run(async () => {
     const count = 1000;
     const work = (i: number, own: Self): unknown => (i === 0 ? own.receive() : upTo(4000));
@@ -271,12 +271,12 @@ test('a stream keeps nothing of the tasks that have ended behind one that still 
     for await (const _ of Task.asyncStream(upTo(count + 1), work, options)) {
       if (++taken < count) continue;
       const grown = heapKept() - before;
-      assert.ok(grown < 5_000_000, `${grown} bytes more; all results together are 32 MB`);
+      assert.ok(grown < 5_000_000, `the heap grew by ${grown} bytes; all results together are 32 MB`);
       break;
     }
   }));
 
-test('a supervisor that reports the end of a child does not copy its mailbox and its links for that', (t) =>
+test('a supervisor does not copy its mailbox and links to report the exit of a child', (t) =>
   node.run(async (self) => {
     const onReport = t.mock.fn();
     supervisorChannel.subscribe(onReport);
@@ -291,7 +291,7 @@ test('a supervisor that reports the end of a child does not copy its mailbox and
     assert.deepEqual([onReport.mock.callCount(), info.mock.callCount()], [1, 0]);
   }));
 
-test('a process registers under long keys that differ at their ends', () =>
+test('registering long keys that differ only at the end takes linear time', () =>
   assertLinearFar(250, (count) =>
     node.run(async (self) => {
       await Registry.startLink({ name: 'long', keys: 'unique' });
@@ -300,7 +300,7 @@ test('a process registers under long keys that differ at their ends', () =>
     }),
   ));
 
-test('the requests of a collection are not all looked at for each answer', () =>
+test('a request collection does not inspect all its requests for each response', () =>
   node.run(async (self) => {
     const server = self.spawn(async (own) => {
       const asked: From[] = [];
@@ -312,10 +312,10 @@ test('the requests of a collection are not all looked at for each answer', () =>
     const requests = new RequestCollection<number>();
     for (const i of upTo(MANY)) requests.add(new Proxy(GenServer.sendRequest(server, i, { self }), counted), i);
     for (const i of upTo(MANY).reverse()) assert.equal((await requests.next(self, Infinity))?.label, i);
-    assert.ok(looks < 10 * MANY, `${looks} looks`);
+    assert.ok(looks < 10 * MANY, `the requests were read ${looks} times`);
   }));
 
-test('requests that found no server are taken from their collection', () =>
+test('requests to a missing server are taken from their collection in linear time', () =>
   assertLinearFar(10_000, (count) =>
     node.run(async (self) => {
       const requests = new RequestCollection<number>();
@@ -324,7 +324,7 @@ test('requests that found no server are taken from their collection', () =>
     }),
   ));
 
-test('a process ends that has joined one group often, and its name is long', () =>
+test('the exit of a process that joined a long-named group many times takes linear time', () =>
   assertLinearFar(500, (count) =>
     node.run(async (self) => {
       const scope = await Pg.startLink();
@@ -341,7 +341,7 @@ test('a process ends that has joined one group often, and its name is long', () 
     }),
   ));
 
-test('another scope says much in one message, and the same group again and again', () =>
+test('large sync and leave messages from another scope that repeat a group take linear time', () =>
   assertLinear(1500, (count) =>
     node.run(async (self) => {
       const scope = await Pg.startLink();
@@ -372,7 +372,7 @@ test('another scope says much in one message, and the same group again and again
     }),
   ));
 
-test('many join a group with a long name', () =>
+test('many joins of a group with a long name take linear time', () =>
   assertLinear(10_000, (count) =>
     node.run(async (self) => {
       const scope = await Pg.startLink();
@@ -384,7 +384,7 @@ test('many join a group with a long name', () =>
     }),
   ));
 
-test('children with long ids are started', () =>
+test('children with long ids are started in linear time', () =>
   assertLinearFar(100, (count) =>
     node.run(async () => {
       const idOf = (i: number): string => String(i).padStart(17_000);

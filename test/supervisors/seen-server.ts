@@ -1,4 +1,4 @@
-/** A server that fails in every way there is, for the tests of reports; can be placed on any thread. */
+/** A server that can fail in many ways, for the tests of reports. It can run on any thread. */
 import { exit, type Pid, type Self } from '../../runtime/index.ts';
 import {
   GenServer,
@@ -36,10 +36,7 @@ export class Seen extends GenServer<SeenState, never, unknown, unknown, string |
   }
 }
 
-/**
- * A plain process that fails with a name, a link, a monitor of its owner, and a mailbox of which it has read one
- * message.
- */
+/** A plain process that crashes while it has a name, a link, a monitor on `owner` and 12 unread messages. */
 export async function faulty(self: Self, owner: Pid): Promise<void> {
   self.trapExit(true);
   self.register('faulty_one');

@@ -1,4 +1,4 @@
-/** Servers and supervisors on other threads of a node, and in the middle of an Erlang cluster. */
+/** Tests servers and supervisors that run on worker threads. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Exit, isDown, LocalNode } from '../../runtime/index.ts';
@@ -12,7 +12,7 @@ const PATIENCE = { timeoutMs: 5000 };
 const node = await LocalNode.start({ threads: 2 });
 after(() => node.stop());
 
-test('a class with a module starts on another thread and is called across it', () =>
+test('a class with a module starts on another thread and can be called there', () =>
   node.run(async (self) => {
     const counter = await PlacedCounter.startLink(5, { thread: 2, name: 'placed' });
     assert.equal(pidThread(counter), 2);
@@ -23,12 +23,12 @@ test('a class with a module starts on another thread and is called across it', (
     assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.normal);
   }));
 
-test('an init that fails on another thread rejects the start there too', () =>
+test('a start rejects if init fails on another thread', () =>
   node.run(async () => {
     await assert.rejects(PlacedCounter.start(-1, { thread: 1 }), { code: 'start_failed', reason: 'negative' });
   }));
 
-test('a class that its module does not export fails its start on another thread with the reason, though it is gone at once', () =>
+test('a start on another thread fails with the reason if the module does not export the class', () =>
   node.run(async () => {
     class Unexported extends GenServer {
       static readonly module: string = PlacedCounter.module;
@@ -36,13 +36,13 @@ test('a class that its module does not export fails its start on another thread 
     await assert.rejects(Unexported.start(undefined, { thread: 1 }), /Unexported.*PlacedCounter/);
   }));
 
-test('a class without a module cannot be placed, and says what is missing', () =>
+test('a class without a module cannot be started on another thread', () =>
   node.run(async () => {
     class Nowhere extends GenServer {}
     await assert.rejects(Nowhere.start(undefined, { thread: 1 }), badarg({ condition: 'class_without_module' }));
   }));
 
-test('a supervisor here restarts its child on the thread it is placed on', () =>
+test('a supervisor restarts a placed child on the same thread', () =>
   node.run(async (self) => {
     const child = PlacedCounter.childSpec(1, { id: 'far', thread: 1 });
     const tree = await Supervisor.startLink({ children: [child] });
@@ -56,7 +56,7 @@ test('a supervisor here restarts its child on the thread it is placed on', () =>
     await Supervisor.stop(tree);
   }));
 
-test('a class that is added to a supervisor on another thread keeps its name there, one that a registry keeps too', () =>
+test('a child that is added to a supervisor on another thread keeps its via name', () =>
   node.run(async (self) => {
     await Registry.startLink({ keys: 'unique', name: 'placed_names' }, { self });
     const dynamic = await PlacedDynamic.startLink(undefined, { thread: 2 });
@@ -69,7 +69,7 @@ test('a class that is added to a supervisor on another thread keeps its name the
     await DynamicSupervisor.stop(dynamic);
   }));
 
-test('a supervisor on another thread takes children by module and refuses functions', () =>
+test('a supervisor on another thread accepts children given by module and rejects start functions', () =>
   node.run(async () => {
     const tree = await PlacedTree.startLink(7, { thread: 2 });
     const more = await Supervisor.startChild(tree, PlacedCounter.childSpec(3, { id: 'more' }));

@@ -1,4 +1,4 @@
-/** Terms that are legal, and made to mislead who takes them apart or puts them together again. */
+/** Tests valid terms that are crafted to confuse the code that copies, encodes or rebuilds them. */
 import fc from 'fast-check';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,10 +17,10 @@ import { errorWith } from '../kit/errors.ts';
 
 const node = createTestNode();
 const OK = atom('ok');
-/** It arrives, and does not fit into an answer. */
+/** This term is shallow enough to be sent in a request, but too deep to be nested in the reply. */
 const deep: unknown = JSON.parse('['.repeat(DEPTH_MAX - 6) + ']'.repeat(DEPTH_MAX - 6));
 
-/** What a supervisor gives back of a request that it does not know. */
+/** Sends an unknown request to a supervisor and returns the copy of it in the error reply. */
 function echoOf(request: unknown): Promise<unknown> {
   return node.run(async (self) => {
     const supervisor = await Supervisor.startLink({ children: [] }, { self });
@@ -29,14 +29,14 @@ function echoOf(request: unknown): Promise<unknown> {
   });
 }
 
-test('a field that is called __proto__ stays a field of a struct, also in the answer of a supervisor', async () => {
+test("a struct field named __proto__ stays an own field, including in a supervisor's reply", async () => {
   assert.deepEqual(Object.entries(struct({ ['__proto__']: OK })), [['__proto__', OK]]);
   const fields = struct({ bytes: encodeTerm('of the sender').subarray(1), deep });
   const echo = await echoOf(Object.defineProperty(fields, '__proto__', { value: OK, enumerable: true }));
   assert.ok(isStruct(echo) && Object.hasOwn(echo, '__proto__'));
 });
 
-test('any term under any name that objects know comes back as it is, beside one that is too deep', () => {
+test('a field named like an Object property is echoed unchanged when a sibling field is too deep', () => {
   const names = fc.constantFrom(...Object.getOwnPropertyNames(Object.prototype), 'bytes', 'length', 'then');
   const comesBack = async (name: string, term: unknown): Promise<void> => {
     const echo = await echoOf(struct({ [name]: term, deep }));
@@ -46,7 +46,7 @@ test('any term under any name that objects know comes back as it is, beside one 
   return fc.assert(fc.asyncProperty(names, anyTerm, comesBack), { numRuns: 200 });
 });
 
-test('what an application makes of such a message by Object.assign passes for no term', () => {
+test('an object that inherits from a term through Object.assign and __proto__ cannot be sent', () => {
   const bytes = Uint8Array.of(112, 0, 0, 0, 4);
   const identities = [OK, new Pid(OK, 1, 0, 1), new Ref(OK, 1, [1]), new Port(OK, 1n, 1)];
   const others = [
@@ -65,7 +65,7 @@ test('what an application makes of such a message by Object.assign passes for no
   }
 });
 
-test('nor does it pass for an address', () =>
+test('an object that inherits from an atom, pid or alias is rejected as a destination', () =>
   node.run(async (self) => {
     for (const term of [OK, self.pid, self.alias()]) {
       const heir: unknown = Object.assign({}, { ['__proto__']: term });
@@ -74,19 +74,19 @@ test('nor does it pass for an address', () =>
     }
   }));
 
-test('a clone that has the class of its original, and a proxy, are written as the original', () => {
+test('a clone with the prototype of a term, and a proxy of the term, are encoded like the original', () => {
   for (const term of [OK, new Pid(OK, 1, 0, 1), new Ref(OK, 1, [1])]) {
     const clone: unknown = Object.assign(Object.create(Object.getPrototypeOf(term) as object), term, { bytes: [0] });
     assert.deepEqual(encodeTerm([clone, new Proxy(term, {})]), encodeTerm([term, term]));
   }
 });
 
-test('a tuple with more elements than a function takes arguments is answered', async () => {
+test('a supervisor replies to a tuple with more elements than a function call can take as arguments', async () => {
   const echo = await echoOf(Object.assign(tuple(), [deep, ...new Array<number>(200_000).fill(0)]));
   assert.ok(isTuple(echo) && echo.length === 200_001);
 });
 
-test('a Set that has one term twice ends neither Pg nor a Registry; the store says why it is no key', () =>
+test('a Set with two equal terms works as a key in Pg and Registry, and the store explains why it rejects it', () =>
   node.run(async (self) => {
     const twice = new Set([[1], [1]]);
     await Pg.startLink('pg', { self });
@@ -98,7 +98,7 @@ test('a Set that has one term twice ends neither Pg nor a Registry; the store sa
     assert.match(JSON.stringify(encodeKey(twice)), /the same term twice/);
   }));
 
-test("the words for a reason that passes for a supervisor's are few, however many parts it has", () => {
+test('the explanation of a huge start_spec reason has a bounded length', () => {
   const parts = tuple(...new Array<string>(10_000).fill('_'.repeat(10_000)));
   assert.ok(explainReason(tuple(atom('start_spec'), parts)).text.length < 10_000);
 });

@@ -1,4 +1,4 @@
-/** One thing costs no more beside many others that wait. */
+/** The cost of an operation must not depend on the number of unrelated messages, children or timeouts. */
 import { test } from 'node:test';
 import { atom, isDown } from '../../runtime/index.ts';
 import { Action, GenServer, GenStateMachine, Supervisor, Transition } from '../../supervisors/index.ts';
@@ -7,7 +7,7 @@ import { assertLinearFar } from './linear.ts';
 
 const node = createTestNode();
 
-test('a multiCall beside a full mailbox', () =>
+test('the cost of a multiCall does not depend on the size of the mailbox', () =>
   assertLinearFar(1000, (count) =>
     node.run(async (self) => {
       const tree = await Supervisor.startLink({ children: [] }, { self, name: 'asked' });
@@ -17,7 +17,7 @@ test('a multiCall beside a full mailbox', () =>
     }),
   ));
 
-test('a child that comes and goes', () =>
+test('the cost of adding and removing a child does not depend on the number of other children', () =>
   assertLinearFar(8500, (count) =>
     node.run(async (self) => {
       const start = () => atom('ignore');
@@ -31,7 +31,7 @@ test('a child that comes and goes', () =>
     }),
   ));
 
-test('a timeout of a machine that is set again and again', () =>
+test('the cost of resetting a state timeout does not depend on the number of other timeouts', () =>
   assertLinearFar(8500, (count) =>
     node.run(async (self) => {
       class Machine extends GenStateMachine<string, number> {

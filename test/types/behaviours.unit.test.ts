@@ -1,6 +1,6 @@
 /**
- * What compiles and what does not: state machines, tasks, agents, registries, names. The compiler is the test; running
- * it only counts.
+ * Type tests for state machines, tasks, agents, registries and names. The compiler checks them; the functions never
+ * run.
  */
 import { test } from 'node:test';
 import { Paxtor } from '../../kv/index.ts';
@@ -63,7 +63,7 @@ class Wrong extends GenStateMachine<DoorState, number, DoorCall> {
     if (event.kind === 'call' && event.request === 'open') return Transition.keepAll([Action.reply(event.from, 5)]);
     return Transition.keepAll();
   }
-  // @ts-expect-error a state has no function
+  // @ts-expect-error the state 'closed' has no function
   override readonly states = { opened: (): StepResult<DoorState, number> => Transition.keepAll() };
 }
 
@@ -103,7 +103,7 @@ export async function neverRunTasks(supervisor: Pid): Promise<void> {
   const supervised = await TaskSupervisor.asyncNolink(supervisor, () => true);
   assertType<Equal<typeof supervised, Task<boolean>>>();
 
-  // @ts-expect-error a task's value is of its own type
+  // @ts-expect-error the result of this task is a number
   const text: string = await Task.await(task);
   // @ts-expect-error items are numbers
   Task.asyncStream([1, 2], (item: string) => item);
@@ -119,42 +119,42 @@ export async function neverRunAgents(agent: AgentPid<{ readonly count: number }>
   assertType<Equal<typeof before, number>>();
   // @ts-expect-error the state has no such field
   await Agent.get(agent, (state) => state.size);
-  // @ts-expect-error the new state is not one
+  // @ts-expect-error the new state has the wrong type
   await Agent.update(agent, () => 5);
-  // @ts-expect-error a pair is needed
+  // @ts-expect-error the function must return a pair
   await Agent.getAndUpdate(agent, (state) => state);
 }
 
 export async function neverRunOthers(plain: Pid): Promise<void> {
   await DynamicSupervisor.startLink({ maxChildren: 3 });
-  // @ts-expect-error no strategies here
+  // @ts-expect-error a dynamic supervisor supports only oneForOne
   await DynamicSupervisor.startLink({ strategy: 'oneForAll' });
-  // @ts-expect-error children are ended by pid
+  // @ts-expect-error a dynamic child is terminated by pid
   await DynamicSupervisor.terminateChild(plain, 'id');
-  // @ts-expect-error unique or duplicate
+  // @ts-expect-error keys must be 'unique' or 'duplicate'
   await Registry.startLink({ name: 'x', keys: 'many' });
-  // @ts-expect-error pids only
+  // @ts-expect-error only pids can join a group
   await Pg.join('group', 'name');
-  // @ts-expect-error a registry says who has a name
+  // @ts-expect-error a registry needs whereis
   setGlobalRegistry({ register: () => true, unregister: () => true });
-  // @ts-expect-error a tree has a name
+  // @ts-expect-error a tree needs a name
   await Application.start({ children: [] });
-  // @ts-expect-error classes only
+  // @ts-expect-error the values must be classes
   await ChildStarter.start({ counter: 5 });
-  // @ts-expect-error a via name has a key
+  // @ts-expect-error a via name needs the field name
   await GenServer.whereis({ via: { whereis: () => undefined, register: () => true, unregister: () => true } });
 }
 
-test('the types of the other behaviours hold what this file says', () => undefined);
+test('the type tests for state machines, tasks, agents and registries compile', () => undefined);
 
 async function singletons(): Promise<void> {
-  // @ts-expect-error its init takes an argument
+  // @ts-expect-error the init of Door takes an argument
   Paxtor.name('door', Door);
   const door = Paxtor.name('door', Door.childSpec({ code: 1 }));
   const _opened = await GenServer.call(door, 'open');
   assertType<Equal<typeof _opened, 'ok'>>();
-  // @ts-expect-error no request of a door
+  // @ts-expect-error Door has no such request
   await GenServer.call(door, 'knock');
 }
 
-test('a singleton has the types of its class, also by its child spec', () => void singletons);
+test('a singleton that is defined by a child spec has the types of its class', () => void singletons);

@@ -1,4 +1,4 @@
-/** What somebody who knows OTP types first has to compile. The compiler is the test. */
+/** Type tests for the code that an OTP developer is likely to write first. The compiler checks them. */
 import { test } from 'node:test';
 import { kv, Paxtor } from '../../kv/index.ts';
 import type { Pid } from '../../runtime/index.ts';
@@ -25,9 +25,9 @@ async function requests(): Promise<unknown> {
   const sums = await Paxtor.whereis(Paxtor.name('sums', Sums));
   const count: number = await GenServer.call(sums, { push: [1] });
   const text: string = await Sums.call('sums', ['add', 1]);
-  // @ts-expect-error no number
+  // @ts-expect-error the operand must be a number
   await GenServer.call(sums, ['add', '1']);
-  // @ts-expect-error no pid
+  // @ts-expect-error the field by must be a pid
   await GenServer.call(sums, { push: [], by: {} });
   const size: number = await Notes.call('notes', { put: [1, { a: [2] }] });
   const sum: string = await Notes.call('notes', { sum: ['+', 1, ['+', 2, 3]] });
@@ -45,19 +45,19 @@ async function trees(): Promise<void> {
   });
   Paxtor.name('app', App);
   Paxtor.name('workers', DynamicSupervisor);
-  // @ts-expect-error its init takes an argument
+  // @ts-expect-error the init of Pool takes an argument
   Paxtor.name('pool', Pool);
-  // @ts-expect-error so too
+  // @ts-expect-error the init of Pool takes an argument
   Pool.childSpec();
-  // @ts-expect-error it needs children
+  // @ts-expect-error a plain Supervisor needs its children
   await Supervisor.startLink();
 }
 
 async function registers(): Promise<unknown> {
   const visits: number = await kv.update<number>('visits', (n) => (n ?? 0) + 1);
-  // @ts-expect-error it may have ended
+  // @ts-expect-error the result may be null
   const left: number = await kv.update<number>('left', (n) => (n === null ? null : n - 1));
   return [visits, left];
 }
 
-test('first programs compile', () => void [requests, trees, registers]);
+test('typical first programs compile', () => void [requests, trees, registers]);

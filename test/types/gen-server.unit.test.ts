@@ -1,7 +1,4 @@
-/**
- * What compiles and what does not: the types of a server's calls, casts and starts. The compiler is the test; running
- * it only counts.
- */
+/** Type tests for the calls, casts and starts of a server. The compiler checks them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalNode, type Pid } from '../../runtime/index.ts';
@@ -107,9 +104,9 @@ export async function neverRun(store: ServerPid<Store>, plain: Pid): Promise<voi
   GenServer.cast(store, 'tick');
   // @ts-expect-error the arguments of init are missing
   await Store.startLink();
-  // @ts-expect-error and these are wrong
+  // @ts-expect-error the argument of init has the wrong type
   await Store.startLink({ size: 'big' });
-  // @ts-expect-error restart is a word of three
+  // @ts-expect-error no such restart type
   await Supervisor.startLink({ children: [{ id: 1, start: () => plain, restart: 'always' }] });
   // @ts-expect-error a child needs a start
   await Supervisor.startLink({ children: [{ id: 1 }] });
@@ -117,7 +114,7 @@ export async function neverRun(store: ServerPid<Store>, plain: Pid): Promise<voi
   await Supervisor.startLink({ strategy: 'oneForNone', children: [] });
 }
 
-test('the types of servers and supervisors hold what this file says', () => void [WrongReplies, WrongSingleReply]);
+test('the type tests for servers and supervisors compile', () => void [WrongReplies, WrongSingleReply]);
 
 test('replyTo sends the reply and keeps the new state', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });

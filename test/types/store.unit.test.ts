@@ -1,6 +1,4 @@
-/**
- * What compiles and what does not with the functions of the store. The compiler is the test; running it only counts.
- */
+/** Type tests for the store's functions. The compiler checks them; the functions never run. */
 import { test } from 'node:test';
 import {
   CASPaxos,
@@ -29,14 +27,14 @@ async function results(pid: Pid): Promise<void> {
   // @ts-expect-error a result has a value only when it is ok
   String(put.value);
   if (!put.ok && put.error === 'invalid_value') String(put.path);
-  // @ts-expect-error a put does not say not_found
+  // @ts-expect-error a put never fails with not_found
   if (!put.ok && put.error === 'not_found') return;
 
   const unknown = await PaxosKV.get('user');
   assertType<Equal<typeof unknown, GetResult>>();
   const user = await PaxosKV.get<User>('user', { default: { name: 'nobody' } });
   assertType<Equal<typeof user, GetResult<User>>>();
-  // @ts-expect-error the default is a user too
+  // @ts-expect-error the default must be a User
   await PaxosKV.get<User>('user', { default: 7 });
   const owner = await PaxosKV.pid('user');
   assertType<Equal<typeof owner, GetResult<Pid>>>();
@@ -46,17 +44,17 @@ async function results(pid: Pid): Promise<void> {
   assertType<Equal<typeof home, GetResult<string>>>();
 
   await PaxosKV.put('user', 1, { pid, until: 5, key: ['any', 'term'], node: 'n1@host' });
-  // @ts-expect-error a pid is a pid
+  // @ts-expect-error a string is not a pid
   await PaxosKV.put('user', 1, { pid: 'n1' });
-  // @ts-expect-error there is no such word
+  // @ts-expect-error no such noQuorum mode
   await PaxosKV.put('user', 1, { noQuorum: 'wait' });
   await kv.set('user', 1, { pid });
-  // @ts-expect-error a register rejects without a quorum, or waits
+  // @ts-expect-error kv has no noQuorum mode 'return'
   await kv.set('user', 1, { noQuorum: 'return' });
   const keys = await PaxosKV.keys();
   assertType<Equal<typeof keys, unknown[]>>();
   const strict = await PaxosKV.keys({ strict: true });
-  // @ts-expect-error strict keys are a result
+  // @ts-expect-error with strict, keys returns a result instead of an array
   strict.map(String);
 }
 
@@ -66,9 +64,9 @@ async function changes(): Promise<void> {
   const show = (n: number | null): number => n ?? 0;
   // @ts-expect-error the value may be null
   await CASPaxos.changeQuery<number, number>('n', (n) => n + 1, show);
-  // @ts-expect-error the new value is a number too
+  // @ts-expect-error the new value must be a number
   await CASPaxos.changeQuery<number, number>('n', () => 'one', show);
-  // @ts-expect-error a change is synchronous
+  // @ts-expect-error a change function must be synchronous
   await CASPaxos.changeQuery<number, number>('n', () => Promise.resolve(1), show);
   const visits = await kv.update<number>('n', (n) => (n ?? 0) + 1);
   assertType<Equal<typeof visits, number>>();
@@ -82,7 +80,7 @@ async function watches(): Promise<void> {
   for await (const event of PaxosKV.watch<User>({ prefix: 'user/' })) {
     assertType<Equal<typeof event, WatchEvent<User>>>();
     if (event.kind === 'value') String(event.value.name + event.token);
-    // @ts-expect-error only a value has one
+    // @ts-expect-error only a 'value' event has a value
     String(event.value);
     // @ts-expect-error there is no such event
     if (event.kind === 'deleted') return;
@@ -90,6 +88,6 @@ async function watches(): Promise<void> {
   }
 }
 
-test('the store is typed from its arguments to its results', () => {
+test('the type tests for the store compile', () => {
   void [results, changes, watches];
 });

@@ -1,6 +1,6 @@
 /**
- * `locks` has the type of a browser's `navigator.locks`, as the TypeScript library declares it. The rest of the
- * repository is compiled without that library, so this compiles a program of its own.
+ * `locks` must have the type of `navigator.locks` in TypeScript's DOM library. The repository is compiled without that
+ * library, so this test compiles a separate program.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -26,7 +26,7 @@ void [work(manager), work(locks), given, snapshot];
 void locks.request('name', { mode: 'both' }, () => 1);
 // @ts-expect-error the result is a number
 const text: Promise<string> = locks.request('name', () => 1);
-// @ts-expect-error it is no lock manager
+// @ts-expect-error the method request is missing
 const none: LockManager = { query: locks.query };
 void [text, none];
 `;
@@ -48,7 +48,7 @@ function compile(program: string): string {
   return stdout;
 }
 
-test('locks can be given wherever a LockManager is wanted, and code that is typed for one compiles with it', () => {
+test('locks is assignable to the DOM type LockManager', () => {
   assert.equal(compile(PROGRAM), '');
   assert.match(compile(`${IMPORT}\nexport const one: Lock = locks;`), /is missing the following properties/);
 });

@@ -1,4 +1,4 @@
-/** Applications: trees in order, signals drain them in reverse, deadlines hold, exit codes say how it went. */
+/** Tests the start order of an application's trees, graceful shutdown on signals, stop timeouts and exit codes. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -33,13 +33,13 @@ function linesOf(program: Program): string[] {
 const SHUTDOWN_LINE = /^\d{4}-\S+Z info shutdown_requested: .*SIGTERM/;
 const STARTED = ['start a', 'start b', 'start c'];
 
-test('SIGTERM ends the trees and their children in reverse order of their start, and the program with 0', async (t) => {
+test('SIGTERM stops the trees and their children in reverse start order, and the exit code is 0', async (t) => {
   const program = startApplication(t, '');
   await program.printed(/^ready$/m);
   program.kill('SIGTERM');
   assert.equal(await program.ended(), 0);
   const lines = linesOf(program);
-  // A line of stderr: what it is printed between is not known.
+  // This line goes to stderr, so its position among the stdout lines is unpredictable.
   assert.equal(lines.filter((line) => SHUTDOWN_LINE.test(line)).length, 1);
   assert.deepEqual(
     lines.filter((line) => !SHUTDOWN_LINE.test(line)),
@@ -57,7 +57,7 @@ test('SIGTERM ends the trees and their children in reverse order of their start,
   );
 });
 
-test('a tree that does not end in time is killed, the others still end in order, and the program ends with 1', async (t) => {
+test('a tree that exceeds its stop timeout is killed, the other trees stop gracefully, and the exit code is 1', async (t) => {
   const program = startApplication(t, 'stubborn');
   await program.printed(/^ready$/m);
   program.kill('SIGINT');
@@ -67,7 +67,7 @@ test('a tree that does not end in time is killed, the others still end in order,
   assert.match(program.output(), /warn shutdown_timed_out: .*second/);
 });
 
-test('a hook that hangs uses up the time of its tree and no more', async (t) => {
+test('a hook that hangs uses up only the stop timeout of its own tree', async (t) => {
   const program = startApplication(t, 'hangingHook');
   await program.printed(/^ready$/m);
   program.kill('SIGTERM');
@@ -75,7 +75,7 @@ test('a hook that hangs uses up the time of its tree and no more', async (t) => 
   assert.match(program.output(), /end b\nend a\nfirst is down/);
 });
 
-test('a second signal ends the program at once with 128 and its number; not the echo of the first', async (t) => {
+test('a second signal exits immediately with 128 plus its number, but a duplicate of the first signal is ignored', async (t) => {
   const program = startApplication(t, 'slowHook');
   await program.printed(/^ready$/m);
   program.kill('SIGTERM');
@@ -87,7 +87,7 @@ test('a second signal ends the program at once with 128 and its number; not the 
   assert.doesNotMatch(program.output(), /first is down/);
 });
 
-test('a tree that gives up takes the program down with 1, the other trees in order first', async (t) => {
+test('when a tree exceeds its restart intensity, the other trees stop gracefully and the exit code is 1', async (t) => {
   const program = startApplication(t, 'crash');
   assert.equal(await program.ended(), 1);
   assert.match(program.output(), /error tree_exited: .*second.*shutdown/);
@@ -97,7 +97,7 @@ test('a tree that gives up takes the program down with 1, the other trees in ord
   );
 });
 
-test('stop ends the trees and leaves the program running, without handlers of signals', async (t) => {
+test('stop shuts down the trees, removes the signal handlers and leaves the OS process running', async (t) => {
   const program = startApplication(t, 'stop');
   await program.printed(/^ready$/m);
   assert.equal(await program.ended(), 0);
@@ -106,7 +106,7 @@ test('stop ends the trees and leaves the program running, without handlers of si
 
 createTestNode();
 
-test('when a tree cannot start, those before it end again and the start rejects with the reason', async () => {
+test('if a tree fails to start, the earlier trees are stopped and the start rejects with the reason', async () => {
   const lines: string[] = [];
   const fine: ChildSpec = {
     id: 'fine',
@@ -131,14 +131,14 @@ test('when a tree cannot start, those before it end again and the start rejects 
   assert.equal(process.listenerCount('SIGTERM'), before);
 });
 
-test('the supervisors of an application are found by the names of their trees', async () => {
+test('an application looks up its supervisors by tree name', async () => {
   const application = await Application.start({ name: 'only', children: [] }, { signals: [] });
   assert.deepEqual(await Supervisor.whichChildren(application.supervisor('only')), []);
   assert.throws(() => application.supervisor('other'), errorWith('not_found', { known: ['only'] }));
   assert.deepEqual(await application.stop(), { cause: 'stop', reason: undefined, killed: [], exitCode: 0 });
 });
 
-test('of a tree that is killed nothing is left, however deep, also when it traps exits', async () => {
+test('killing a tree kills deeply nested processes, even if they trap exits', async () => {
   let signal: AbortSignal | undefined;
   const stubborn = async (self: Self): Promise<void> => {
     ({ signal } = self);
@@ -152,7 +152,7 @@ test('of a tree that is killed nothing is left, however deep, also when it traps
   assert.equal(signal?.aborted, true);
 });
 
-test('nor a server that the init of a supervisor has started', async () => {
+test("killing a tree also kills a server that a supervisor's init started", async () => {
   let signal: AbortSignal | undefined;
   class Stubborn extends GenServer<null> {
     override init(): InitResult<null> {
@@ -174,7 +174,7 @@ test('nor a server that the init of a supervisor has started', async () => {
   assert.equal(signal?.aborted, true);
 });
 
-test('the registry that names a supervisor of a killed tree is no part of that', async () => {
+test('killing a tree spares the registry in which one of its supervisors is registered', async () => {
   const leaf: ChildSpec = {
     id: 'leaf',
     start: (self) => self.spawnLink((own) => own.receive(() => false), { trapExit: true }),
@@ -195,10 +195,10 @@ test('the registry that names a supervisor of a killed tree is no part of that',
   assert.equal(last, first);
 });
 
-// not SIGUSR2: under the test runner of Node 24 that writes a diagnostic report
+// SIGUSR2 is unsuitable because it writes a diagnostic report under the test runner of Node.js 24.
 const QUIET = { signals: ['SIGHUP'], logger: false } as const;
 
-test('a signal ends the program also during a stop, and only when all applications are down', async () => {
+test('a signal during a stop exits the OS process, but only after all applications have stopped', async () => {
   const lines: string[] = [];
   const options = { ...QUIET, exit: (code: number) => void lines.push(`exit ${code}`) };
   const stopped = (): Promise<unknown> => delay(20).then(() => lines.push('down'));
@@ -212,24 +212,24 @@ test('a signal ends the program also during a stop, and only when all applicatio
     20_000,
   );
   assert.deepEqual(lines, ['down', 'after', 'exit 0', 'exit 0']);
-  await until(() => process.listenerCount('SIGHUP') === 0, 'the time for an echo to be over');
+  await until(() => process.listenerCount('SIGHUP') === 0, 'the signal handler to be removed');
 });
 
-test('a hook that ends by a link has failed; a time that is none is refused', async () => {
+test('a hook that is killed through a link counts as failed, and an invalid stop timeout is rejected', async () => {
   const prepareStop = (): Promise<unknown> => Task.await(Task.async(() => assert.fail()));
   const application = await Application.start({ name: 'one', children: [], prepareStop }, QUIET);
   assert.equal((await application.stop()).exitCode, 1);
   await assert.rejects(Application.start({ name: 'one', children: [], stopTimeoutMs: NaN }), { code: 'badarg' });
 });
 
-test('an application whose node stops has ended, and leaves signals alone', async () => {
+test('an application ends and removes its signal handlers when its node stops', async () => {
   const application = await Application.start({ name: 'one', children: [] }, QUIET);
   scheduler().stop(atom('shutdown'));
   assert.equal((await application.ended).cause, 'stop');
   assert.equal(process.listenerCount('SIGHUP'), 0);
 });
 
-test('a tree that gives up has the other applications stopped before the program ends', () =>
+test('when a tree exits, the other applications stop before the OS process exits', () =>
   createTestNode().run(async (self) => {
     const seen: unknown[] = [];
     const options = { logger: false, exit: (code: number) => void seen.push(code) } as const;
@@ -240,7 +240,7 @@ test('a tree that gives up has the other applications stopped before the program
     assert.deepEqual([...new Set(seen)], ['db stopped', 1]);
   }));
 
-test('what a supervisor in between has left behind ends with the tree', () =>
+test('a process orphaned by an intermediate supervisor is killed when the tree stops', () =>
   createTestNode().run(async (self) => {
     class Stubborn extends GenServer {
       override init(): InitResult<null> {

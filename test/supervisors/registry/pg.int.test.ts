@@ -1,6 +1,4 @@
-/**
- * Process groups: members by node, changes told, everything gone with its process or node; between two nodes of ours.
- */
+/** Tests process groups on two nodes: membership, change notifications, and cleanup after exits and node loss. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { isDown, LocalNode, type Self } from '../../../runtime/index.ts';
@@ -29,13 +27,13 @@ after(async () => {
   await one.stop();
 });
 
-/** The next change that a monitor tells. */
+/** Receives the next notification from a group monitor. */
 async function change(self: Self): Promise<unknown> {
   const [, what, group, pids] = (await self.receive(PATIENCE)) as readonly unknown[];
   return [String(what), group, (pids as readonly Pid[]).map(String)];
 }
 
-test('a process that joins twice is a member twice and leaves once at a time', () =>
+test('a process that joins twice is a member twice and must leave twice', () =>
   one.run(async (self) => {
     await Pg.startLink('solo');
     const options = { scope: 'solo' };
@@ -49,7 +47,7 @@ test('a process that joins twice is a member twice and leaves once at a time', (
     await Pg.stop(options);
   }));
 
-test('members leave all their groups when they end, and monitors are told of each change', () =>
+test('a process leaves all its groups when it exits, and monitors are notified of each change', () =>
   one.run(async (self) => {
     await Pg.startLink('watched');
     const options = { scope: 'watched' };
@@ -57,7 +55,7 @@ test('members leave all their groups when they end, and monitors are told of eac
     assert.deepEqual(members, []);
     const member = self.spawn(idle);
     await Pg.join('unseen', member, options);
-    // no changes, though OTP tells of them
+    // The next two calls change nothing, so they cause no notification. OTP would send one.
     await Pg.join('g', [], options);
     await Pg.leave('g', member, options);
     await Pg.join('g', member, options);
@@ -68,7 +66,7 @@ test('members leave all their groups when they end, and monitors are told of eac
     await Pg.stop(options);
   }));
 
-test('monitorScope tells of all groups; after demonitor nothing comes, nor stays in the mailbox', () =>
+test('monitorScope reports all groups, and demonitor stops and flushes the notifications', () =>
   one.run(async (self) => {
     await Pg.startLink('scope');
     const options = { scope: 'scope' };
@@ -83,7 +81,7 @@ test('monitorScope tells of all groups; after demonitor nothing comes, nor stays
     await Pg.stop(options);
   }));
 
-test("scopes of connected nodes know each other's members, from before and after they met, until the node is lost", async () => {
+test('connected nodes share the members that joined before and after connecting, until they disconnect', async () => {
   let far: Pid | undefined;
   await two.run(async (self) => {
     await Pg.startLink('shared', { self });
@@ -123,7 +121,7 @@ test("scopes of connected nodes know each other's members, from before and after
   });
 });
 
-test('processes that have joined often leave call by call, in linear time', () =>
+test('removing repeated memberships one at a time takes linear time', () =>
   assertLinearFar(2000, (count) =>
     one.run(async (self) => {
       const groups = new Groups();

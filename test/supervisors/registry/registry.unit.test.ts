@@ -1,4 +1,4 @@
-/** Registry: unique keys as names, duplicate keys as subscriptions, entries that go with their process. */
+/** Tests `Registry`: unique keys as names, duplicate keys as subscriptions, and cleanup when a process exits. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { isDown, LocalNode, type Self } from '../../../runtime/index.ts';
@@ -15,7 +15,7 @@ after(() => node.stop());
 const PATIENCE = { timeoutMs: 5000 };
 const idle = (self: Self): Promise<unknown> => self.receive(() => false);
 
-/** A process that has registered. */
+/** Spawns a process that registers under the key, and waits until it has done so. */
 async function holder(self: Self, registry: string, key: unknown, value?: unknown): Promise<Pid> {
   const pid = self.spawn(async (own) => {
     await Registry.register(registry, key, value, { self: own });
@@ -26,7 +26,7 @@ async function holder(self: Self, registry: string, key: unknown, value?: unknow
   return pid;
 }
 
-test('a unique key has one holder; a second is refused and told who has it', () =>
+test('a unique key has one owner, and a second registration fails with the pid of that owner', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'unique1', keys: 'unique' });
     const first = await holder(self, 'unique1', 'key', { any: 'value' });
@@ -37,7 +37,7 @@ test('a unique key has one holder; a second is refused and told who has it', () 
     await Registry.stop('unique1');
   }));
 
-test('an entry goes with its process: at once for whoever asks, and the key is free', () =>
+test('an entry disappears and its key becomes free as soon as its process exits', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'unique2', keys: 'unique' });
     const first = await holder(self, 'unique2', tuple('a', 1));
@@ -46,7 +46,7 @@ test('an entry goes with its process: at once for whoever asks, and the key is f
     await self.receive(isDown(monitor), PATIENCE);
     assert.deepEqual(await Registry.lookup('unique2', tuple('a', 1)), []);
     await Registry.register('unique2', tuple('a', 1), 2);
-    // The end of the former holder, told late, takes nothing from the new one.
+    // A late notification of the previous owner's exit must not remove the new entry.
     await GenServer.call('unique2', ['count']);
     assert.deepEqual(await Registry.lookup('unique2', tuple('a', 1)), [{ pid: self.pid, value: 2 }]);
     assert.equal(await Registry.updateValue('unique2', tuple('a', 1), (value: number) => value + 1), 3);
@@ -66,7 +66,9 @@ test('duplicate keys hold any number of entries, and dispatch reaches them all',
     const seen: unknown[] = [];
     await Registry.dispatch('topics', 'news', (entries) => seen.push(...entries.map(({ value }) => value)));
     assert.deepEqual(seen, [1, 2, 3]);
-    await Registry.dispatch('topics', 'nobody there', () => assert.fail('called for nothing'));
+    await Registry.dispatch('topics', 'nobody there', () =>
+      assert.fail('dispatch must not call back for a key without entries'),
+    );
     const monitor = self.monitor(first);
     self.exit(first, Exit.kill);
     await self.receive(isDown(monitor), PATIENCE);
@@ -94,7 +96,7 @@ test('servers start, are called and are restarted under via names', () =>
     await Supervisor.stop(tree);
   }));
 
-test('a process that has ended can cast by a name as little as by a pid', () =>
+test('a process that has exited cannot cast, whether to a pid or to a via name', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'for_the_dead', keys: 'unique' });
     const pid = await holder(self, 'for_the_dead', 'key');
@@ -105,7 +107,7 @@ test('a process that has ended can cast by a name as little as by a pid', () =>
     await Registry.stop('for_the_dead');
   }));
 
-test('what is registered ends with its registry when that is killed', () =>
+test('registered processes exit when their registry is killed', () =>
   node.run(async (self) => {
     const registry = await Registry.startLink({ name: 'mortal', keys: 'unique' });
     self.trapExit(true);
@@ -115,7 +117,7 @@ test('what is registered ends with its registry when that is killed', () =>
     assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.killed);
   }));
 
-test('what is registered ends with its registry when that is stopped', () =>
+test('registered processes exit when their registry is stopped', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'stopped', keys: 'unique' });
     const monitor = self.monitor(await holder(self, 'stopped', 'key'));
@@ -128,7 +130,7 @@ test('values under duplicate keys cannot be updated', () =>
     await Registry.startLink({ name: 'twice', keys: 'duplicate' });
     for (const value of [1, 10]) await Registry.register('twice', 'key', value);
     await assert.rejects(
-      Registry.updateValue('twice', 'key', () => assert.fail('it is refused first')),
+      Registry.updateValue('twice', 'key', () => assert.fail('the update function must not run')),
       { code: 'badarg' },
     );
     assert.deepEqual(
@@ -147,7 +149,7 @@ test('a lookup returns a copy of the value', () =>
     await Registry.stop('copies');
   }));
 
-test('listeners are told of each entry that comes and goes', () =>
+test('listeners are notified when an entry is added or removed', () =>
   node.run(async (self) => {
     self.register('listener');
     await Registry.startLink({ name: 'heard', keys: 'unique', listeners: ['listener'] });
@@ -162,7 +164,7 @@ test('listeners are told of each entry that comes and goes', () =>
     await Registry.stop('heard');
   }));
 
-test('listeners are told of the end of a holder whose key is taken before the registry knows', () =>
+test("listeners are notified of an owner's exit even if its key is taken over before the registry sees the exit", () =>
   node.run(async (self) => {
     self.register('listener');
     const registry = await Registry.startLink({ name: 'heard', keys: 'unique', listeners: ['listener'] });
@@ -174,7 +176,7 @@ test('listeners are told of the end of a holder whose key is taken before the re
     await Registry.stop('heard');
   }));
 
-test('a registry is used from other threads, and names servers there', () =>
+test('a registry can be used from other threads and can name servers there', () =>
   node.run(async (self) => {
     await Registry.startLink({ name: 'far_registry', keys: 'unique' });
     await Registry.register('far_registry', 'taken');
@@ -189,7 +191,7 @@ test('a registry is used from other threads, and names servers there', () =>
     await Registry.stop('far_registry');
   }));
 
-test('wrong options are refused by name', () =>
+test('an invalid option fails the start of a registry, and a call through a missing registry fails with noproc', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const wrong = Registry.startLink({ name: 'bad', keys: 'several' as 'unique' });
@@ -198,7 +200,7 @@ test('wrong options are refused by name', () =>
     await assert.rejects(PlacedCounter.call(nowhere, 'get'), { code: 'noproc' });
   }));
 
-test('neither a registry nor a scope of groups ends by what it does not know', () =>
+test('malformed messages crash neither a registry nor a process group scope', () =>
   node.run(async (self) => {
     const servers = [await Registry.startLink({ name: 'sturdy', keys: 'duplicate' }), await Pg.startLink('groups')];
     const words = 'discover whereis keys join_local leave_local demonitor join leave sync nodeup $discover_again'.split(

@@ -1,4 +1,4 @@
-/** Agents: a state, and functions that run where it is. */
+/** Tests `Agent`, which holds a state and runs its callers' functions on it. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { atom, LocalNode, tuple } from '../../../runtime/index.ts';
@@ -9,7 +9,7 @@ import { freePort } from '../../kit/ports.ts';
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
 
-test('get reads, update changes, getAndUpdate does both, cast does not wait', () =>
+test('get reads the state, update changes it, getAndUpdate does both, and cast does not wait', () =>
   node.run(async () => {
     const agent = await Agent.startLink(() => ({ count: 1 }));
     assert.equal(await Agent.get(agent, (state) => state.count), 1);
@@ -20,14 +20,14 @@ test('get reads, update changes, getAndUpdate does both, cast does not wait', ()
     await Agent.stop(agent);
   }));
 
-test('what get gives is a copy: changing it does not change the state', () =>
+test('get returns a copy, so changing the result does not change the state', () =>
   node.run(async () => {
     const agent = await Agent.startLink(() => ({ list: [1] }));
     (await Agent.get(agent, (state) => state)).list.push(2);
     assert.deepEqual(await Agent.get(agent, (state) => state.list), [1]);
   }));
 
-test('a function that throws ends the agent, and the caller gets the reason', () =>
+test('a function that throws crashes the agent and fails the call', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const agent = await Agent.startLink(() => 0);
@@ -38,7 +38,7 @@ test('a function that throws ends the agent, and the caller gets the reason', ()
     assert.equal(self.isAlive(agent), false);
   }));
 
-test('while an async function is awaited the agent does nothing else; a call that times out is still carried out', () =>
+test('an agent awaits an async function before the next request, and a call that times out still takes effect', () =>
   node.run(async () => {
     const agent = await Agent.startLink(() => 0);
     let release = (): void => undefined;
@@ -55,7 +55,7 @@ test('while an async function is awaited the agent does nothing else; a call tha
     assert.equal(await Agent.get(agent, (state) => state), 1);
   }));
 
-test('an agent has a name and a place in a tree, and is started again with a fresh state', () =>
+test('a supervised agent is restarted under its name with a fresh state', () =>
   node.run(async (self) => {
     const spec = Agent.childSpec(() => 5, { id: 'agent', name: 'an_agent' });
     const tree = await Supervisor.startLink({ children: [spec] });
@@ -69,7 +69,7 @@ test('an agent has a name and a place in a tree, and is started again with a fre
     await Supervisor.stop(tree);
   }));
 
-test('a start whose function throws rejects', () =>
+test('start rejects if the initial function throws', () =>
   node.run(async () => {
     const failing = Agent.start(() => {
       throw new Error('boom');
@@ -77,7 +77,7 @@ test('a start whose function throws rejects', () =>
     await assert.rejects(failing, { code: 'start_failed' });
   }));
 
-test('from another thread a function is refused and an exported one works', () =>
+test('an agent on another thread rejects a closure and accepts an exported function', () =>
   node.run(async () => {
     await Agent.start(() => 20, { name: 'far_agent' });
     const doubled = await node.run(async (self) => {
@@ -87,7 +87,7 @@ test('from another thread a function is refused and an exported one works', () =
     assert.deepEqual(doubled, ['badarg', 40]);
   }));
 
-test("what the library has among the modules of a node does not get an agent's state", async (t) => {
+test("an agent does not pass its state to the library's own registered modules", async (t) => {
   const options = { name: 'agents@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, threads: 0 };
   const named = await LocalNode.start({ ...options, logger: false, modules: startable(Supervisor) });
   t.after(() => named.stop());

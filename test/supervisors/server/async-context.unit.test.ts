@@ -1,7 +1,4 @@
-/**
- * What a web request keeps in an AsyncLocalStorage is not seen by a process that was started while it was served, and
- * goes with the request.
- */
+/** A process that is started during a web request must not inherit the request's `AsyncLocalStorage` context. */
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { after, test } from 'node:test';
@@ -14,7 +11,7 @@ const request = new AsyncLocalStorage<string>();
 const node = await LocalNode.start({ threads: 0 });
 after(() => node.stop());
 
-test('neither a server nor a process sees the request that started it; each finds its own self', async () => {
+test('a server or process does not inherit the async context of its starter, and currentSelf still works in it', async () => {
   const agent = await request.run('mine', () => Agent.start(() => [request.getStore()]));
   await request.run('other', () => Agent.update(agent, (seen) => [...seen, request.getStore()]));
   assert.deepEqual(await Agent.get(agent, (seen) => seen), [undefined, undefined]);
@@ -28,7 +25,7 @@ test('neither a server nor a process sees the request that started it; each find
   assert.deepEqual(seen, [undefined, true]);
 });
 
-test('what is awaited belongs to the request: run sees it, and has its own self', () =>
+test('node.run keeps the async context of its caller and has its own self', () =>
   request.run('mine', async () => {
     const seen = await node.run(async (self) => [request.getStore(), currentSelf() === self]);
     assert.deepEqual([seen, request.getStore(), currentSelf()], [['mine', true], 'mine', undefined]);

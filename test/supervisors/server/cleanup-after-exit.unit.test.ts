@@ -1,4 +1,4 @@
-/** Nothing wakes a process that was ended, or calls it back; nothing is left of a request that was answered. */
+/** A process that has exited is never resumed or called back, and a completed request leaves nothing behind. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -35,7 +35,7 @@ class Witness extends GenServer<string[], Call<unknown, unknown>, unknown, unkno
   }
 }
 
-test('no callback of a server begins once it is killed', () =>
+test('no callback of a server starts after the server is killed', () =>
   node.run(async (self) => {
     const seenAfter = async (act: (server: Pid) => unknown): Promise<string[]> => {
       const seen: string[] = [];
@@ -56,7 +56,7 @@ const LINKED_WAITS: Readonly<Record<string, (self: Self) => Promise<unknown>>> =
       Task.async((own) => own.exit(Exit.shutdown), { self }),
       { self },
     ),
-  'a process of a node that is lost': (self) => {
+  'a process on a lost node': (self) => {
     const far = new Pid(atom('far@away'), 1, 0, 1);
     self.link(far);
     return self.receive(isDown(self.monitor(far)));
@@ -64,7 +64,7 @@ const LINKED_WAITS: Readonly<Record<string, (self: Self) => Promise<unknown>>> =
 };
 
 for (const [what, wait] of Object.entries(LINKED_WAITS)) {
-  test(`who waits for ${what} and is ended by the link to it does not go on`, () =>
+  test(`a process that waits for ${what} does not resume if the link kills it`, () =>
     node.run(async (self) => {
       for (const trapExit of [true, false]) {
         let wentOn = false;
@@ -78,7 +78,7 @@ for (const [what, wait] of Object.entries(LINKED_WAITS)) {
     }));
 }
 
-test('a supervisor that is killed while it starts a child starts no other', async () => {
+test('a supervisor that is killed while it starts a child starts no further children', async () => {
   const started: string[] = [];
   const children = ['first', 'second'].map((id) => ({
     id,
@@ -94,7 +94,7 @@ test('a supervisor that is killed while it starts a child starts no other', asyn
   assert.deepEqual(started, ['first']);
 });
 
-test('a reply to the pid instead of the alias leaves no monitor, and no Down', () =>
+test('a reply sent to the pid instead of the alias leaves no monitor and no DOWN', () =>
   node.run(async (self) => {
     const [server, ref] = self.spawnMonitor(async (own) => {
       for (let i = 0; i < 4; i++) {
@@ -110,10 +110,10 @@ test('a reply to the pid instead of the alias leaves no monitor, and no Down', (
     assert.deepEqual(self.processInfo().messages, []);
   }));
 
-test('nobody waits for a response when no request is left', () =>
+test('next on an empty request collection resolves to undefined without waiting', () =>
   node.run(async (self) => assert.equal(await new RequestCollection().next(self, Infinity), undefined)));
 
-test('who polls an empty collection lets others run', () =>
+test('polling an empty request collection yields to the event loop', () =>
   node.run(async (self) => {
     let turns = 0;
     setImmediate(() => (turns += 1));

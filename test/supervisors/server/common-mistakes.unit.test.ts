@@ -1,4 +1,4 @@
-/** What is easily typed, and compiles, ends nobody and is not passed over in silence. */
+/** Calls that are easy to get wrong must either work as intended or fail with a clear error. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Exit, isDown, tuple, type Pid } from '../../../runtime/index.ts';
@@ -29,7 +29,7 @@ class Telling extends GenServer<Pid, never, never, unknown, Pid> {
   }
 }
 
-test('options in the place of the reason of a stop', () =>
+test('stop rejects an options object in place of the reason', () =>
   node.run(async () => {
     const agent = await Agent.start(() => 1);
     for (const options of [{ timeoutMs: 100 }, {}])
@@ -37,7 +37,7 @@ test('options in the place of the reason of a stop', () =>
     await Agent.stop(agent, undefined, { timeoutMs: 60_000 });
   }));
 
-test('a subclass is not taken for its base class elsewhere', () =>
+test('a subclass does not inherit the module and export name of its base class', () =>
   node.run(async () => {
     class PlacedEcho extends placed.PlacedEcho {
       static readonly exported: string = 'PlacedEcho';
@@ -47,7 +47,7 @@ test('a subclass is not taken for its base class elsewhere', () =>
     assert.deepEqual(Object.keys(startable(Other)[STARTABLE] ?? {}), ['Other']);
   }));
 
-test('Registry itself as via, as Elixir has it', () =>
+test('Registry itself is rejected as a via module, although Elixir uses that form', () =>
   node.run(async () => {
     const name = { via: Registry, name: tuple('rooms', 'lobby') } as never;
     const refusal = badarg({ argument: 'via' });
@@ -59,7 +59,7 @@ test('Registry itself as via, as Elixir has it', () =>
     assert.throws(() => Agent.cast(name, String), refusal);
   }));
 
-test('a continuation and a timeout at once', () =>
+test('an outcome can request both a continuation and a timeout', () =>
   node.run(async (self) => {
     const server = await Telling.startLink(self.pid);
     assert.equal(await self.receive(), 'continued');
@@ -68,13 +68,13 @@ test('a continuation and a timeout at once', () =>
     assert.equal(await self.receive(), 'next');
   }));
 
-test('shutdown as a string in a tuple', () =>
+test("the string 'shutdown' at the start of a tuple reason is read as the atom", () =>
   node.run(async (self) => {
     const [, ref] = self.spawnMonitor((own) => own.exit(tuple('shutdown', 'done')));
     assert.deepEqual((await self.receive(isDown(ref))).reason, tuple(Exit.shutdown, 'done'));
   }));
 
-test('the name of a supervisor for that of a registry', () =>
+test('the name of a supervisor is rejected where a registry or scope is expected', () =>
   node.run(async () => {
     await DynamicSupervisor.startLink({}, { name: 'rooms' });
     const refused = badarg({ condition: 'wrong_server_kind', name: 'rooms' });
@@ -86,14 +86,14 @@ test('the name of a supervisor for that of a registry', () =>
     await assert.rejects(Pg.whichGroups({ scope: 'rooms' }), refused);
   }));
 
-test('a child spec for a supervisor with a template', () =>
+test('a simpleOneForOne supervisor rejects a child spec', () =>
   node.run(async () => {
     const spec = Agent.childSpec(() => 1);
     const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children: [spec] });
     await assert.rejects(Supervisor.startChild(tree, spec), badarg({ condition: 'needs_child_arguments' }));
   }));
 
-test('arguments for a supervisor without a template', () =>
+test('a supervisor without a template rejects start arguments', () =>
   node.run(async () => {
     for (const tree of [await DynamicSupervisor.startLink({}), await Supervisor.startLink({ children: [] })])
       await assert.rejects(
@@ -102,7 +102,7 @@ test('arguments for a supervisor without a template', () =>
       );
   }));
 
-test('the name of a registry for that of a scope or a supervisor, and the other way round', () =>
+test('the name of a registry is rejected where a scope or supervisor is expected, and a scope is rejected as a registry', () =>
   node.run(async () => {
     await Registry.startLink({ name: 'names', keys: 'unique' });
     await Pg.startLink('groups');
@@ -116,7 +116,7 @@ test('the name of a registry for that of a scope or a supervisor, and the other 
     for (const slip of slips) await assert.rejects(slip, { code: 'badarg' });
   }));
 
-test('a task that exits with undefined has not timed out', () =>
+test('a task that exits with undefined is reported as an exit, not as a timeout', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const begin = (): Task => Task.async((own) => own.exit(undefined));
@@ -124,7 +124,7 @@ test('a task that exits with undefined has not timed out', () =>
     await assert.rejects(Task.awaitMany([begin()]), { code: 'exit' });
   }));
 
-test('a continuation beside a timeout that is undefined', () =>
+test('a continuation runs when timeoutMs is explicitly undefined', () =>
   node.run(async (self) => {
     class Untimed extends Telling {
       override init = (to: Pid): InitResult<Pid> =>

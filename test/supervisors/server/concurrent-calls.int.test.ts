@@ -1,4 +1,4 @@
-/** Calls, starts and stops of one process that JavaScript lets overlap: with each other, and with its receive. */
+/** In JavaScript, the calls, starts and stops of one process can overlap with each other and with its `receive`. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { AsyncResource } from 'node:async_hooks';
@@ -16,7 +16,7 @@ import { badarg, errorWith } from '../../kit/errors.ts';
 
 const node = createTestNode();
 
-/** Answers when it has so many calls, the last first. */
+/** Collects the given number of calls and then replies to them in reverse order. */
 class Gatherer extends GenServer<(readonly [From, number])[], Call<number, number>, never, unknown, number> {
   #count = 0;
   override init(count: number) {
@@ -30,7 +30,10 @@ class Gatherer extends GenServer<(readonly [From, number])[], Call<number, numbe
   }
 }
 
-/** Runs `fn` as a handler of a socket would: in a process that waits for any message. Gives what that has got, too. */
+/**
+ * Runs `fn` as a socket handler would run, in a process that is waiting for any message. Resolves to the result of `fn`
+ * and the messages that the pending `receive` got.
+ */
 async function besideReceive<T>(fn: (self: Self) => Promise<T>): Promise<readonly [T, unknown[]]> {
   const events = new EventEmitter();
   const got: unknown[] = [];
@@ -47,7 +50,7 @@ async function besideReceive<T>(fn: (self: Self) => Promise<T>): Promise<readonl
   return [result, got];
 }
 
-test('calls that a process makes at once are all answered, in whatever order', () =>
+test('concurrent calls from one process all get their replies, in any order', () =>
   node.run(async (self) => {
     const server = await Gatherer.startLink(3);
     self.send(self.pid, 'mail');
@@ -56,7 +59,7 @@ test('calls that a process makes at once are all answered, in whatever order', (
     assert.deepEqual(self.processInfo().monitors, []);
   }));
 
-test('twice as many of them take twice as long, also when the last is answered first', () =>
+test('concurrent calls take linear time, even when the replies come in reverse order', () =>
   assertLinear(5000, (count) =>
     node.run(async () => {
       const server = await Gatherer.startLink(count);
@@ -64,7 +67,7 @@ test('twice as many of them take twice as long, also when the last is answered f
     }),
   ));
 
-test('a call that is not awaited makes way for a receive, and keeps its deadline', () =>
+test('a pending call does not block a receive and keeps its timeout', () =>
   node.run(async (self) => {
     const [two, never] = await Promise.all([Gatherer.startLink(2), Gatherer.startLink(9)]);
     const first = GenServer.call(two, 1);
@@ -77,7 +80,7 @@ test('a call that is not awaited makes way for a receive, and keeps its deadline
     await assert.rejects(late, { code: 'timeout' });
   }));
 
-test('beside a receive calls, starts and stops end as they do elsewhere, and it gets none of their mail', async () => {
+test('calls, starts and stops work during a pending receive, which gets none of their messages', async () => {
   const [codes, got] = await besideReceive(async () => {
     const agent = await Agent.start(() => 1);
     const count = await Agent.get(agent, (state) => state);
@@ -94,7 +97,7 @@ test('beside a receive calls, starts and stops end as they do elsewhere, and it 
   assert.deepEqual([codes, got], [[1, 'noproc', 'timeout', 'start_failed', 'timeout'], []]);
 });
 
-test('so do calls to many nodes, requests, tasks, and starts that load their module', async () => {
+test('multiCall, requests, tasks and module starts work during a pending receive', async () => {
   const [results, got] = await besideReceive(async (self) => {
     const server = await Gatherer.start(1, { name: 'doubles' });
     const many = () => GenServer.multiCall('doubles', 1, { nodes: [self.node, self.node] });
@@ -109,7 +112,7 @@ test('so do calls to many nodes, requests, tasks, and starts that load their mod
   assert.deepEqual([results, got], [[[2, 2], { kind: 'reply', reply: 4 }, 'done', true], []]);
 });
 
-test('so do many tasks, and one that has a result when it is shut down', async () => {
+test('awaitMany, and a shutdown that returns a result, work during a pending receive', async () => {
   const [results, got] = await besideReceive(async () => {
     const many = await Task.awaitMany([1, 2, 3].map((n) => Task.async(() => n)));
     const slow = Task.async((own) => (own.trapExit(true), own.receive().then(() => 'partial')));
@@ -118,7 +121,7 @@ test('so do many tasks, and one that has a result when it is shut down', async (
   assert.deepEqual([results, got], [[[1, 2, 3], { kind: 'ok', value: 'partial' }], []]);
 });
 
-test('a task that is being awaited can be shut down, also twice, and all who wait hear of it', async () => {
+test('a task that is being awaited can be shut down, even twice, and the wait rejects', async () => {
   const forever = { timeoutMs: Infinity };
   const cancel = async (): Promise<void> => {
     for (const wait of [(task: Task) => Task.await(task, forever), (task: Task) => Task.awaitMany([task], forever)]) {
@@ -132,7 +135,7 @@ test('a task that is being awaited can be shut down, also twice, and all who wai
   assert.deepEqual((await besideReceive(cancel))[1], []);
 });
 
-test('all who wait for one task hear how it ends, or that it was given up', async () => {
+test('all waiters on a task learn its outcome, or that it was abandoned', async () => {
   const forever = { timeoutMs: Infinity };
   const waits = [
     (task: Task) => Task.await(task, forever),
@@ -161,7 +164,7 @@ test('all who wait for one task hear how it ends, or that it was given up', asyn
   assert.deepEqual((await besideReceive(tryAll))[1], []);
 });
 
-test('so do all who wait for a request that one of them gives up', () =>
+test('when one waiter on a request times out, the others learn that it was abandoned', () =>
   node.run(async () => {
     const server = await Gatherer.startLink(9);
     const request = GenServer.sendRequest(server, 1);
@@ -169,7 +172,7 @@ test('so do all who wait for a request that one of them gives up', () =>
     assert.deepEqual(await Promise.all(heard), [{ kind: 'failed', reason: atom('abandoned'), server }, undefined]);
   }));
 
-test('nobody waits for ever for a result that he has had, and the results of other tasks are kept then', () =>
+test('awaiting a task a second time rejects instead of hanging, and other tasks keep their results', () =>
   node.run(async () => {
     const [kept, had] = [Task.async(() => 1), Task.async(() => 2)];
     await Task.await(had);
@@ -178,7 +181,7 @@ test('nobody waits for ever for a result that he has had, and the results of oth
     assert.equal(await Task.await(kept), 1);
   }));
 
-test('starts side by side cost as much as there are, also when the last is done first', () =>
+test('concurrent starts take linear time, even when they finish in reverse order', () =>
   assertLinearFar(2000, (count) =>
     node.run(async () => {
       const server = await Gatherer.startLink(count);
@@ -188,7 +191,7 @@ test('starts side by side cost as much as there are, also when the last is done 
     }),
   ));
 
-test('who awaits an answer that the receive has taken already is told so, and does not hang', async () => {
+test('awaiting a reply that a receive has already taken rejects instead of hanging', async () => {
   const [, got] = await besideReceive(async () => {
     const request = GenServer.sendRequest(await Gatherer.start(1), 1);
     const task = Task.async(() => 1);
@@ -202,7 +205,7 @@ test('who awaits an answer that the receive has taken already is told so, and do
   assert.equal(got.length, 2);
 });
 
-test('a receive that a slow node has held back does not take the reply to a call that came later', (t) =>
+test('a receive that is delayed by backpressure does not take the reply to a later call', (t) =>
   node.run(async (self) => {
     const server = await Gatherer.startLink(1);
     const events = new EventEmitter();
@@ -215,14 +218,14 @@ test('a receive that a slow node has held back does not take the reply to a call
     assert.deepEqual([await mail, await call], ['mail', 2]);
   }));
 
-test('what a process asks of a supervisor at once is done in that order', () =>
+test('a supervisor handles concurrent requests from one process in order', () =>
   node.run(async () => {
     const tree = await Supervisor.startLink({ children: [] });
     const child = Agent.childSpec(() => 0, { id: 'a' });
     await Promise.all([Supervisor.startChild(tree, child), Supervisor.terminateChild(tree, 'a')]);
   }));
 
-test('a wrong timeout, or what is no server, is refused before anything is sent', () =>
+test('an invalid timeout, server or task is rejected before anything is sent', () =>
   node.run(async (self) => {
     const agent = await Agent.startLink(() => 0);
     const wrong = { timeoutMs: '5000' as never };
@@ -251,7 +254,7 @@ test('a wrong timeout, or what is no server, is refused before anything is sent'
       await assert.rejects(GenServer.call(none as unknown as Pid, 1), badarg({ argument: 'server' }));
   }));
 
-test('a process that ends while it waits for several replies leaves no timer', (t) =>
+test('a process that exits while it waits for several replies leaves no timers', (t) =>
   node.run(async (self) => {
     const never = await Gatherer.startLink(9);
     const added = t.mock.method(innerOf(self).scheduler.timers, 'add');

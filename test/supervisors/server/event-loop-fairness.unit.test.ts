@@ -1,4 +1,4 @@
-/** Loops that need no message still leave turns to timers and sockets. */
+/** Loops that never wait for a message must still yield to timers and sockets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -21,7 +21,7 @@ const node = createTestNode();
 const STEPS_MAX = 20_000;
 
 let [steps, hadTurn] = [0, false];
-/** Until the event loop has had a turn since the first step. */
+/** Returns true until the event loop has had a turn since the first step, or until `STEPS_MAX` is reached. */
 function goesOn(): boolean {
   if (steps === 0) setImmediate(() => (hadTurn = true));
   return ++steps < STEPS_MAX && !hadTurn;
@@ -55,8 +55,8 @@ async function poll(ask: () => Promise<unknown>): Promise<void> {
 }
 
 const LOOPS: Record<string, () => Promise<unknown>> = {
-  'calls of a name that nobody has': () => poll(() => GenServer.call('nobody', 1).catch(() => null)),
-  'calls of a process that has ended': async () => {
+  'calls to an unregistered name': () => poll(() => GenServer.call('nobody', 1).catch(() => null)),
+  'calls from a process that has exited': async () => {
     const self = await node.run(async (own) => own);
     await new Promise(setImmediate);
     await poll(() => GenServer.call('nobody', 1, { self }).catch(() => null));
@@ -65,19 +65,20 @@ const LOOPS: Record<string, () => Promise<unknown>> = {
   lookups: () =>
     Registry.startLink({ name: 'polled', keys: 'unique' }).then(() => poll(() => Registry.lookup('polled', 1))),
   continuations: async () => Batches.stop(await Batches.startLink()),
-  'entering again, with an action that is in no list': async () => Entering.stop(await Entering.startLink()),
+  'repeated state entry, with a single init action instead of a list': async () =>
+    Entering.stop(await Entering.startLink()),
   'state timeouts of 0': async () => Driven.stop(await Driven.startLink()),
 };
 
 for (const [name, loop] of Object.entries(LOOPS))
-  test(`a loop gives way: ${name}`, async () => {
+  test(`a loop yields to the event loop: ${name}`, async () => {
     await new Promise(setImmediate);
     [steps, hadTurn] = [0, false];
     await node.run(loop);
     assert.ok(steps > 0 && steps < STEPS_MAX, `${steps} steps`);
   });
 
-test('who is killed while he gives way does not go on', () =>
+test('a process that is killed while it yields does not resume', () =>
   node.run(async (self) => {
     let count = 0;
     const pid = self.spawn(async () => {

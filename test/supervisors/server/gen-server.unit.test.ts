@@ -1,3 +1,4 @@
+/** Tests `GenServer` on one thread: calls, casts, starts, stops and their failures. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDown, isExit } from '../../../runtime/process/message.ts';
@@ -121,7 +122,7 @@ async function callErrorOf(promise: Promise<unknown>): Promise<CallError> {
   throw new assert.AssertionError({ message: 'the call was answered' });
 }
 
-/** Lets other processes and promises have their turn. */
+/** Waits 5 ms, so that other processes and promises can run. */
 async function pause(self: Self): Promise<void> {
   const token = self.makeRef();
   self.sendAfter(5, self.pid, token);
@@ -132,7 +133,7 @@ async function reasonOfDown(self: Self, pid: Pid): Promise<unknown> {
   return (await self.receive(isDown(self.monitor(pid)), { timeoutMs: 60_000 })).reason;
 }
 
-test('a call is answered with the new state kept, from inside a process and from outside', async () => {
+test('a call returns the reply and keeps the new state, from inside and outside a process', async () => {
   const counter = await Counter.start({ start: 5 });
   assert.equal(await GenServer.call(counter, { add: 2 }), 7);
   await node.run(async () => {
@@ -152,14 +153,14 @@ test('casts are handled in order, and a server that awaits handles nothing else 
     assert.deepEqual([await self.receive(), await self.receive()], ['slept', 101]);
   }));
 
-test('a reply may come later, from another callback', () =>
+test('a server can reply later, from another callback', () =>
   node.run(async (self) => {
     const counter = await Counter.startLink({ start: 3 });
     self.sendAfter(5, counter, 'answer');
     assert.equal(await GenServer.call(counter, 'later'), 3);
   }));
 
-test('a call that gets no reply in time rejects with timeout and the exit reason of OTP; the late reply never arrives', () =>
+test("a call that times out rejects with OTP's exit reason, and the late reply never arrives", () =>
   node.run(async (self) => {
     const counter = await Counter.startLink({ start: 3 });
     const error = await callErrorOf(GenServer.call(counter, 'later', { timeoutMs: 10 }));
@@ -174,7 +175,7 @@ test('a call that gets no reply in time rejects with timeout and the exit reason
     assert.equal(self.processInfo().monitors.length, 0);
   }));
 
-test('calling nobody is noproc, by name and by a dead pid; calling oneself is calling_self', () =>
+test('a call to an unregistered name or dead pid fails with noproc, and a call to self fails with calling_self', () =>
   node.run(async (self) => {
     const byName = await callErrorOf(GenServer.call('nobody_here', 'get'));
     assert.equal(byName.code, 'noproc');
@@ -188,7 +189,7 @@ test('calling nobody is noproc, by name and by a dead pid; calling oneself is ca
     assert.equal((await callErrorOf(GenServer.call(self.pid, 'get'))).code, 'calling_self');
   }));
 
-test('an uncaught CallError ends the caller with its exit reason', () =>
+test('an uncaught CallError makes the caller exit with the reason of that error', () =>
   node.run(async (self) => {
     const [, ref] = self.spawnMonitor(async () => void (await GenServer.call('nobody_here', 'get')));
     const down = await self.receive(isDown(ref));
@@ -198,7 +199,7 @@ test('an uncaught CallError ends the caller with its exit reason', () =>
     );
   }));
 
-test('a callback that throws ends the server after terminate with the old state, and the caller gets the reason', () =>
+test('a callback that throws runs terminate with the old state, and the caller gets the exit reason', () =>
   node.run(async () => {
     const log = createLog();
     const counter = await Counter.start({ start: 1, log });
@@ -209,7 +210,7 @@ test('a callback that throws ends the server after terminate with the old state,
     assert.match(log.lines[0] ?? '', /^terminate .* 1$/);
   }));
 
-test('a callback that returns nonsense ends the server with bad_return_value', () =>
+test('an invalid return value of a callback crashes the server with bad_return_value', () =>
   node.run(async () => {
     const counter = await Counter.start({});
     const error = await callErrorOf(GenServer.call(counter, 'badReturn'));
@@ -217,14 +218,14 @@ test('a callback that returns nonsense ends the server with bad_return_value', (
     assert.match(error.message, /init: ok, .* handleCall also: reply/);
   }));
 
-test('a reply that cannot be sent ends the server with not_sendable instead of leaving the caller to wait', () =>
+test('a reply that cannot be sent crashes the server instead of leaving the caller waiting', () =>
   node.run(async () => {
     const counter = await Counter.start({});
     const error = await callErrorOf(GenServer.call(counter, 'unsendable', { timeoutMs: 500 }));
     assert.equal(error.code, 'exit');
   }));
 
-test('stopReply runs terminate before the caller is answered', () =>
+test('stopReply runs terminate before the caller gets the reply', () =>
   node.run(async (self) => {
     const log = createLog();
     const counter = await Counter.start({ log });
@@ -234,7 +235,7 @@ test('stopReply runs terminate before the caller is answered', () =>
     assert.equal((await self.receive(isDown(monitor))).reason, Exit.normal);
   }));
 
-test('continue runs before the next message; timeout comes when there is none', () =>
+test('a continuation runs before the next message, and a timeout fires when no message arrives', () =>
   node.run(async () => {
     const log = createLog();
     const counter = await Counter.start({ log });
@@ -244,7 +245,7 @@ test('continue runs before the next message; timeout comes when there is none', 
     assert.deepEqual(await log.until(2), ['continue more', 'info timeout']);
   }));
 
-test('an init that fails, ignores, crashes or takes too long rejects with its code', () =>
+test('a start rejects with the matching code when init fails, returns ignore, crashes or times out', () =>
   node.run(async (self) => {
     const codeOf = (args: CounterArgs): Promise<unknown> =>
       Counter.start(args, { timeoutMs: 20 }).then(
@@ -259,13 +260,13 @@ test('an init that fails, ignores, crashes or takes too long rejects with its co
     assert.equal(self.processInfo().messageQueueLen, 0);
   }));
 
-test('a linked start that fails leaves the EXIT message of OTP 25 to a caller that traps exits', () =>
+test('a failed startLink leaves an EXIT message for a caller that traps exits, as in OTP 25', () =>
   node.run(async (self) => {
     await assert.rejects(Counter.startLink({ init: 'fail' }), { code: 'start_failed', reason: atom('no_luck') });
     assert.equal((await self.receive(isExit())).reason, atom('no_luck'));
   }));
 
-test('a name is registered before init and free after the end; a taken one is already_started with its holder', () =>
+test('a server holds its name until it exits, and a second start fails with already_started and its pid', () =>
   node.run(async (self) => {
     const counter = await Counter.start({ start: 9 }, { name: 'the_counter' });
     assert.equal(await Counter.call('the_counter', 'get'), 9);
@@ -276,7 +277,7 @@ test('a name is registered before init and free after the end; a taken one is al
     assert.equal(self.whereis('the_counter'), undefined);
   }));
 
-test('a server that traps exits ends with its parent, through terminate, and not with others', () =>
+test('a server that traps exits terminates on an exit signal from its parent, but not from other processes', () =>
   node.run(async (self) => {
     const log = createLog();
     let counter: Pid | undefined;
@@ -298,7 +299,7 @@ test('a server that traps exits ends with its parent, through terminate, and not
     assert.equal(log.lines[1], 'terminate gone 0');
   }));
 
-test('stop ends a server after what is in its mailbox and reports noproc when there is none', () =>
+test('stop takes effect after the queued messages, and fails with noproc if the server is gone', () =>
   node.run(async () => {
     const log = createLog();
     const counter = await Counter.start({ log });
@@ -308,7 +309,7 @@ test('stop ends a server after what is in its mailbox and reports noproc when th
     await assert.rejects(GenServer.stop(counter), { code: 'noproc', reason: Exit.noproc });
   }));
 
-test('a server killed while its callback waits does not go on to terminate', () =>
+test('a server that is killed while a callback is waiting does not run terminate', () =>
   node.run(async (self) => {
     const log = createLog();
     let release = (): void => undefined;
@@ -333,7 +334,7 @@ test('a server killed while its callback waits does not go on to terminate', () 
     assert.deepEqual(log.lines, []);
   }));
 
-test('getState, suspend and resume work on a live server; an unknown system message is answered', () =>
+test('getState, suspend and resume work on a running server, and an unknown system message gets an error reply', () =>
   node.run(async (self) => {
     const counter = await Counter.start({ start: 4 });
     assert.equal(await getState(counter), 4);
@@ -350,7 +351,7 @@ test('getState, suspend and resume work on a live server; an unknown system mess
     await GenServer.stop(counter);
   }));
 
-test('a call whose tag only looks like one with an alias is answered at the pid', () =>
+test("the reply goes to the caller's pid if the tag only resembles an alias tag", () =>
   node.run(async (self) => {
     const counter = await Counter.start({ start: 4 });
     const [alias, ref] = [atom('alias'), self.makeRef()];
@@ -362,7 +363,7 @@ test('a call whose tag only looks like one with an alias is answered at the pid'
     await GenServer.stop(counter);
   }));
 
-test('messages that only look like calls are ordinary messages', () =>
+test('malformed calls and system messages are handled as ordinary messages', () =>
   node.run(async (self) => {
     const log = createLog();
     const counter = await Counter.start({ log });

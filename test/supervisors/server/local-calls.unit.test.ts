@@ -1,6 +1,4 @@
-/**
- * Calls on one thread are kept in a way of their own; what can be seen of them is what a monitor with an alias shows.
- */
+/** A call within one thread has its own bookkeeping, but it must behave like a monitor with an alias. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Exit, LocalNode } from '../../../runtime/index.ts';
@@ -16,7 +14,7 @@ import {
 
 type HoldCall = Call<number, number> | Call<'release', number> | Call<'twice', number>;
 
-/** Keeps callers waiting until it is told to answer, in reverse order. */
+/** Keeps its callers waiting until it receives `release`, and then replies in reverse order. */
 class Holder extends GenServer<[From<number>, number][], HoldCall> {
   override init(): InitResult<[From<number>, number][]> {
     return Next.ok([]);
@@ -58,7 +56,7 @@ test('a thousand calls wait at once and each gets its own reply, in any order', 
   assert.deepEqual((await node.processInfo(server))?.monitoredBy, []);
 });
 
-test('a server that ends fails every call that waits for it, with its reason', async () => {
+test('when a server exits, every pending call fails with the exit reason', async () => {
   const server = await node.run((self) => Holder.start(undefined, { self }));
   const calls = Array.from({ length: 300 }, (_, i) =>
     node.run((self) => GenServer.call(server, i as never, { self })).catch((error: CallError) => error),
@@ -72,7 +70,7 @@ test('a server that ends fails every call that waits for it, with its reason', a
   assert.deepEqual(new Set(errors.map(({ code, why }) => `${code} ${String(why)}`)), new Set(['exit killed']));
 });
 
-test('a caller shows what it waits for, and takes its call with it when it ends', () =>
+test('a pending call appears as a monitor, which is removed when the caller exits', () =>
   node.run(async (self) => {
     const server = await Holder.start(undefined, { self });
     const caller = self.spawn(async (own) => void (await GenServer.call(server, 1 as never, { self: own })));
@@ -84,7 +82,7 @@ test('a caller shows what it waits for, and takes its call with it when it ends'
     assert.equal(await GenServer.call(server, 'release' as never, { self }), 1);
   }));
 
-test('after a reply, or the deadline, nothing more arrives', () =>
+test('no further reply arrives after the first reply or the timeout', () =>
   node.run(async (self) => {
     const server = await Holder.start(undefined, { self });
     assert.equal(await GenServer.call(server, 'twice' as never, { self }), 1);
@@ -94,7 +92,7 @@ test('after a reply, or the deadline, nothing more arrives', () =>
     assert.equal(await self.receive({ timeoutMs: 20, otherwise: 'nothing' }), 'nothing');
   }));
 
-test('a server with a thousand calls in its mailbox lets the first callers go on before it has answered all', () =>
+test('a server with a thousand queued calls lets the first callers resume before it has replied to all', () =>
   node.run(async (self) => {
     let answered = 0;
     class Counting extends Holder {
@@ -106,5 +104,5 @@ test('a server with a thousand calls in its mailbox lets the first callers go on
     const [first] = Array.from({ length: 1000 }, () => GenServer.sendRequest(server, 0 as never, { self }));
     assert.ok(first !== undefined);
     await GenServer.waitResponse(first, { self });
-    assert.ok(answered < 200, `${answered} came first`);
+    assert.ok(answered < 200, `the first caller resumed only after ${answered} replies`);
   }));

@@ -1,7 +1,4 @@
-/**
- * What `sys` can ask of a live server: state, status, suspension; from here, from other threads, and from Erlang's own
- * sys.
- */
+/** Tests the system messages for state, status and suspension, from this thread, other threads and Erlang's `sys`. */
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { after, test } from 'node:test';
@@ -31,7 +28,7 @@ after(() => node.stop());
 const nested = (depth: number): unknown => (depth === 0 ? 0 : [nested(depth - 1)]);
 
 for (const thread of [0, 1]) {
-  test(`status and state of a server on thread ${thread}, which others put in place`, () =>
+  test(`getStatus, getState and replaceState work on a server on thread ${thread}`, () =>
     node.run(async (self) => {
       const pid = await Seen.start(undefined, { self, thread });
       const status = await getStatus(pid, { self });
@@ -44,7 +41,7 @@ for (const thread of [0, 1]) {
     }));
 }
 
-test('a server whose state is no term does not end by being looked at', () =>
+test('inspecting a state that cannot be sent fails without crashing the server', () =>
   node.run(async (self) => {
     const pid = await Agent.start(() => ({ socket: new Socket() }));
     for (const look of [getState, getStatus])
@@ -62,7 +59,7 @@ test('a server whose state is no term does not end by being looked at', () =>
     assert.ok(self.isAlive(pid));
   }));
 
-test('a supervisor answers with words for what is no term, and restarts a child whose id is a class', () =>
+test('a supervisor describes values that cannot be sent, and restarts a child whose id is a class', () =>
   node.run(async (self) => {
     let starts = 0;
     const start = (own: Self) => (++starts === 2 ? assert.fail('not now') : Agent.startLink(() => 1, { self: own }));
@@ -80,7 +77,7 @@ test('a supervisor answers with words for what is no term, and restarts a child 
     await Supervisor.stop(pid);
   }));
 
-test('no change of the state is lost when the server is busy while others replace it', () =>
+test('concurrent replaceState calls and casts lose no update', () =>
   node.run(async (self) => {
     const pid = await Seen.start(undefined, { self, thread: 1 });
     const changes = [...Array(20).keys()].map(() =>
@@ -91,7 +88,7 @@ test('no change of the state is lost when the server is busy while others replac
     assert.deepEqual(await getState(pid, { self }), { count: 47 });
   }));
 
-test('a suspended server says so, leaves its messages, and takes them up again', () =>
+test('a suspended server reports its status and handles its queued messages after resume', () =>
   node.run(async (self) => {
     const pid = await Seen.start(undefined, { self });
     await suspend(pid, { self });
@@ -102,7 +99,7 @@ test('a suspended server says so, leaves its messages, and takes them up again',
     assert.deepEqual(await getState(pid, { self }), { count: 8 });
   }));
 
-test('sys of Erlang gets state and status of a server of ours, suspends, traces and resumes it', async (t) => {
+test("Erlang's sys module can inspect, trace, suspend and resume a quorate server", async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
   const options = {
@@ -135,7 +132,7 @@ test('sys of Erlang gets state and status of a server of ours, suspends, traces 
   await erlang.printed(/^unknown .*unknown_system_msg/m);
 });
 
-test('a retirement ends only its server, even with malformed messages in the mailbox', () =>
+test('a retire request stops only its server, even with malformed messages in the mailbox', () =>
   node.run(async (self) => {
     class Slow extends GenServer<null> {
       override init = () => Next.ok(null);
@@ -149,7 +146,7 @@ test('a retirement ends only its server, even with malformed messages in the mai
     }
   }));
 
-test('exit reasons have what was given, as those of sys', () =>
+test("the exit reason of a failed system call lists its arguments, as in Erlang's sys", () =>
   node.run(async () => {
     const failed = (fn: string, ...given: unknown[]): object => ({
       reason: tuple(atom('noproc'), tuple(atom('sys'), atom(fn), [atom('nobody'), ...given])),

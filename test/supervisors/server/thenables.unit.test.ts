@@ -1,4 +1,7 @@
-/** What a query builder gives, or Node's own functions under Jest, is awaited although it is no `Promise` here. */
+/**
+ * Thenables that are not instances of this realm's `Promise` must be awaited too. Query builders return such values,
+ * and so do the built-in modules under Jest.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
@@ -18,21 +21,21 @@ class Door extends GenStateMachine<string, null> {
   }
 }
 
-test('by a state machine', () =>
+test('a state machine awaits a thenable from its callback', () =>
   node.run(async (self) => {
     const door = await Door.start(undefined, { self });
     GenServer.cast(door, null as never, { self });
     assert.match(JSON.stringify(await getState(door, { self })), /open/);
   }));
 
-test('by an agent, and of a registry', () =>
+test('a thenable from an agent function or a via registry is awaited', () =>
   node.run(async (self) => {
     const agent = await Agent.start(() => 1, { self });
     const via = { whereis: () => later(agent), register: () => true, unregister: () => undefined };
     assert.equal(await Agent.get({ via, name: 'one' }, later, { self }), 1);
   }));
 
-test('of the items of a stream', () =>
+test('a stream awaits a thenable from its source', () =>
   node.run(async (self) => {
     const numbers = [7].values();
     const items = { [Symbol.asyncIterator]: () => ({ next: () => later(numbers.next()) }) };

@@ -14,7 +14,7 @@ const startServer = (self: Self, thread = 1): Promise<Pid> => self.spawn(MODULE,
 const call = (self: Self, server: Pid, request: unknown, timeoutMs = 30_000): Promise<unknown> =>
   GenServer.call(server, request, { self, timeoutMs });
 
-/** The answer of `processInfo` arrives behind all earlier signals between the two threads. */
+/** Asserts that no monitor or message is left. The reply to `processInfo` arrives after all earlier signals. */
 async function assertNothingLeft(self: Self, server: Pid): Promise<void> {
   assert.deepEqual((await self.processInfo(server))?.monitoredBy ?? [], []);
   const { monitors, messages } = self.processInfo();
@@ -22,7 +22,7 @@ async function assertNothingLeft(self: Self, server: Pid): Promise<void> {
 }
 
 for (const request of ['reply', 'reply to the pid', 'reply and exit']) {
-  test(`"${request}" ends the monitor on both threads`, () =>
+  test(`the monitor of a call is removed on both threads after "${request}"`, () =>
     node.run(async (self) => {
       const server = await startServer(self);
       assert.equal(await call(self, server, request), 'ok');
@@ -30,7 +30,7 @@ for (const request of ['reply', 'reply to the pid', 'reply and exit']) {
     }));
 }
 
-test('a pending call is visible on both threads, and a reply from another thread ends it', () =>
+test('a pending call is visible on both threads, and a reply from another thread completes it', () =>
   node.run(async (self) => {
     const server = await startServer(self);
     const reply = call(self, server, 'hold');
@@ -43,7 +43,7 @@ test('a pending call is visible on both threads, and a reply from another thread
     await assertNothingLeft(self, server);
   }));
 
-test('a timeout, an unsendable request and the exit of the caller each end the monitor', () =>
+test('a timeout, an unsendable request and the exit of the caller each remove the monitor', () =>
   node.run(async (self) => {
     const server = await startServer(self);
     await assert.rejects(call(self, server, 'hold', 1), { code: 'timeout' });
@@ -67,7 +67,7 @@ test('a server that crashes on its reply fails the call, after the link and olde
     await assert.rejects(call(self, server, 'reply'), { code: 'noproc' });
   }));
 
-test('many calls leave the thread before the turn ends', () =>
+test('a large batch of calls is sent to the other thread before the turn ends', () =>
   node.run(async (self) => {
     const channel = new BroadcastChannel('thread-calls');
     const shared = once(channel, 'message') as Promise<[{ data: Int32Array }]>;

@@ -1,3 +1,4 @@
+/** Tests the defaults and validation of child specs and supervisor flags. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom } from '../../../runtime/term/atom.ts';
@@ -32,7 +33,7 @@ function errorOf(fn: () => unknown): ChildSpecError {
   throw new assert.AssertionError({ message: 'nothing was thrown' });
 }
 
-test('a spec with id and start is a permanent worker with 5 s to shut down; a supervisor has for ever', () => {
+test('a child is by default a permanent worker with a 5 s shutdown timeout, and a supervisor has no timeout', () => {
   const spec = checkChildSpec({ id: 'c', start }, 'never');
   assert.deepEqual(
     { ...spec, start: 0 },
@@ -49,7 +50,7 @@ test('a spec with id and start is a permanent worker with 5 s to shut down; a su
   assert.equal(checkChildSpec({ id: 'c', start, type: 'supervisor' }, 'never').shutdown, 'infinity');
 });
 
-test('the words of OTP are understood as those of TypeScript', () => {
+test("child specs and flags accept OTP's atoms in place of the TypeScript strings", () => {
   const spec = checkChildSpec({ id: 1, start, restart: atom('transient'), shutdown: atom('brutal_kill') }, null);
   assert.deepEqual([spec.restart, spec.shutdown], ['transient', 'brutalKill']);
   assert.equal(checkFlags({ strategy: atom('rest_for_one') }).strategy, 'restForOne');
@@ -81,7 +82,7 @@ const wrong: [string, object, string, 'anySignificant'?][] = [
 ];
 
 for (const [field, spec, reason, autoShutdown = 'never'] of wrong) {
-  test(`a spec is refused for its ${field} with ${reason}, and the message names the field`, () => {
+  test(`an invalid ${field} in a child spec is rejected with ${reason}, and the error names the field`, () => {
     const error = errorOf(() => checkChildSpec(spec, autoShutdown));
     assert.equal(error.code, 'bad_child_spec');
     assert.equal(error.field, field);
@@ -90,7 +91,7 @@ for (const [field, spec, reason, autoShutdown = 'never'] of wrong) {
   });
 }
 
-test('an id may be any term but not twice', () => {
+test('a child id can be any term but must be unique', () => {
   const specs = [
     { id: tuple(atom('a'), 1), start },
     { id: tuple(atom('a'), 2), start },
@@ -109,7 +110,7 @@ const wrongFlags: [string, unknown, string][] = [
 ];
 
 for (const [field, flags, reason] of wrongFlags) {
-  test(`flags are refused for their ${field} with ${reason}`, () => {
+  test(`invalid ${field} in the supervisor flags is rejected with ${reason}`, () => {
     const error = errorOf(() => checkFlags(flags));
     assert.equal(error.code, 'bad_supervisor_flags');
     assert.equal(error.field, field);
@@ -120,7 +121,7 @@ for (const [field, flags, reason] of wrongFlags) {
 class Plain extends GenServer {}
 class Machine extends GenStateMachine {}
 
-test('the spec of every behaviour takes one object: how the child is kept, its name and its place', () => {
+test('childSpec of every behavior takes the restart options, name and placement in one object', () => {
   const options = { id: 7, restart: 'transient', shutdown: 100 } as const;
   const placed = { ...options, name: 'known', thread: 1 } as const;
   const place = { name: 'known', thread: 1 };
@@ -153,7 +154,7 @@ test('the spec of every behaviour takes one object: how the child is kept, its n
   assert.deepEqual([Pg.childSpec('scope', options).id, (Pg.childSpec('scope').start as ClassStart).name], [7, 'scope']);
 });
 
-test('a class is no start function', () => {
+test('a plain class is rejected as a start function', () => {
   class Plain {
     count = 0;
   }

@@ -1,4 +1,4 @@
-/** Starts under names whose holders, or registries, are on other threads. */
+/** Tests starts under a name whose owner or registry is on another thread. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Exit, LocalNode } from '../../../runtime/index.ts';
@@ -14,7 +14,7 @@ class Echo extends GenServer {
   }
 }
 
-test('a start does not overtake the exit signal to who has its name', () =>
+test('a start does not overtake an earlier exit signal to the owner of its name', () =>
   node.run(async (self) => {
     const holder = await self.spawn(RACING, 'answer', [], { thread: 1, name: 'one' });
     await assert.rejects(Echo.start(undefined, { name: 'one' }), { code: 'already_started' });
@@ -22,7 +22,7 @@ test('a start does not overtake the exit signal to who has its name', () =>
     await Echo.start(undefined, { name: 'one' });
   }));
 
-test('a name whose holder ends right after the refusal is asked for again', async (t) => {
+test('a start retries a name whose owner exits right after the registration failed', async (t) => {
   t.mock.method(node.scheduler.names, 'register', () => false, { times: 2 });
   await Echo.start(undefined, { name: 'two' });
   let refusals = 2;
@@ -31,7 +31,7 @@ test('a name whose holder ends right after the refusal is asked for again', asyn
   await assert.rejects(Echo.start(undefined, { name: { via, name: 'never' } }), /name_refused/);
 });
 
-test('a registry that is held up is waited for as long as the caller says', () =>
+test('a call waits for a blocked registry for as long as its own timeout allows', () =>
   node.run(async () => {
     await Registry.startLink({ name: 'slow', keys: 'unique' }, { thread: 1 });
     const name = Registry.via('slow', 'key');

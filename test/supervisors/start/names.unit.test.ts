@@ -1,4 +1,4 @@
-/** Names that registries keep, starts with a monitor, and calls of one name on many nodes. */
+/** Tests via and global names, `startMonitor`, `multiCall` and `abcast`. */
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -45,7 +45,7 @@ class Counter extends GenServer<number, Call<'get' | 'stop', number>, 'inc', unk
   }
 }
 
-/** A registry as a plain map, that answers at once or later. */
+/** Creates a registry backed by a map. It replies asynchronously if `later` is true. */
 function createRegistry(later: boolean): NameRegistry & { readonly held: Map<unknown, Pid> } {
   const held = new Map<unknown, Pid>();
   const answer = <T>(value: T): T | Promise<T> => (later ? Promise.resolve(value) : value);
@@ -62,7 +62,7 @@ function createRegistry(later: boolean): NameRegistry & { readonly held: Map<unk
   };
 }
 
-/** Its first answer about `slow` comes when `answer` is called, all others at once. */
+/** Starts two counters in a registry whose first lookup of `slow` resolves only when `answer` is called. */
 async function startSlow(): Promise<{ slow: ViaName; quick: ViaName; answer: () => void }> {
   const via = createRegistry(true);
   const [slow, quick] = [
@@ -89,11 +89,12 @@ async function assertCastFirst(): Promise<void> {
   assert.equal(await count, 1);
 }
 
-test('a call comes after the casts before it, and one slow name holds up no other', () => node.run(assertCastFirst));
+test('a call to a via name arrives after earlier casts, and a slow lookup does not delay other names', () =>
+  node.run(assertCastFirst));
 
-test('so it is from outside of a process', assertCastFirst);
+test('a call to a via name from outside a process arrives after earlier casts', assertCastFirst);
 
-test('a stop comes after the casts before it', (t) =>
+test('a stop by via name arrives after earlier casts', (t) =>
   node.run(async () => {
     const handled = t.mock.method(Counter.prototype, 'handleCast');
     const { slow, answer } = await startSlow();
@@ -103,13 +104,13 @@ test('a stop comes after the casts before it', (t) =>
     assert.equal(handled.mock.callCount(), 1);
   }));
 
-test('from outside of a process a stop comes after the call before it', async () => {
+test('a stop by via name from outside a process arrives after an earlier call', async () => {
   const { slow, answer } = await startSlow();
   setImmediate(answer);
   assert.deepEqual(await Promise.all([Counter.call(slow, 'get'), Counter.stop(slow)]), [0, undefined]);
 });
 
-test('a name is the same however its fields are ordered', () =>
+test('messages to a via name stay in order when the fields of the name are ordered differently', () =>
   node.run(async () => {
     const counter = await Counter.start(0);
     const delays = [5, 0];
@@ -127,7 +128,7 @@ class Echo extends GenServer<null, Call<number[], number[]>> {
   }
 }
 
-test('a request is what it was when the call was made, also where it leaves later', async () => {
+test('a request is copied when the call is made, even if it is sent later', async () => {
   const name = { via: createRegistry(true), name: 'echo' };
   const echo = await Echo.start(undefined, { name });
   const ask = async (server: ServerRef): Promise<void> => {
@@ -140,7 +141,7 @@ test('a request is what it was when the call was made, also where it leaves late
   await node.run(() => ask(name));
 });
 
-test('a cast comes after the request before it', () =>
+test('a cast to a via name arrives after an earlier request', () =>
   node.run(async () => {
     const { slow, answer } = await startSlow();
     const id = Counter.sendRequest(slow, 'get');
@@ -150,7 +151,7 @@ test('a cast comes after the request before it', () =>
     assert.equal(await Counter.call(slow, 'stop'), 1);
   }));
 
-test('no process is left of a request to a name that was given up, or whose sender has ended', () =>
+test('a request to a via name leaves no helper process after it times out or its sender exits', () =>
   node.run(async (self) => {
     const name = { via: createRegistry(true), name: 'deaf' };
     const deaf = self.spawn((own) => own.receive(() => false));
@@ -161,11 +162,11 @@ test('no process is left of a request to a name that was given up, or whose send
     self.spawn(() => void Counter.sendRequest(name, 'get'));
     await until(
       async () => (await self.processInfo(deaf))?.messageQueueLen === 2 && count() <= before,
-      'only the requests',
+      'both requests to arrive and their helper processes to exit',
     );
   }));
 
-test('a call whose name was not found in time says that it was not sent', async () => {
+test('a call that times out during the name lookup reports that it was not sent', async () => {
   const via = { ...createRegistry(true), whereis: () => new Promise<undefined>(() => undefined) };
   await assert.rejects(
     Counter.call({ via, name: 1 }, 'get', { timeoutMs: 1 }),
@@ -173,16 +174,16 @@ test('a call whose name was not found in time says that it was not sent', async 
   );
 });
 
-test('a registry that fails is the error of a call to an agent, and of nothing else', async () => {
+test('a failed name lookup rejects the call to an agent and causes no unhandled rejection', async () => {
   const via = { ...createRegistry(true), whereis: () => Promise.reject(new Error('no quorum')) };
   await assert.rejects(Agent.get({ via, name: 1 }, String), /no quorum/);
   await new Promise(setImmediate);
 });
 
 for (const later of [false, true]) {
-  const how = later ? 'a registry that answers later' : 'a registry that answers at once';
+  const how = later ? 'an asynchronous registry' : 'a synchronous registry';
 
-  test(`start, call, cast and stop work by a name of ${how}`, () =>
+  test(`start, call, cast and stop work with a name in ${how}`, () =>
     node.run(async () => {
       const via = createRegistry(later);
       const name = { via, name: 'counter' };
@@ -196,7 +197,7 @@ for (const later of [false, true]) {
       await Counter.stop(name);
     }));
 
-  test(`nobody under a name of ${how} is noproc, with the name in the exit reason; a cast is lost`, () =>
+  test(`an unregistered name in ${how} fails calls with noproc and drops casts`, () =>
     node.run(async () => {
       const name = { via: createRegistry(later), name: 'nobody' };
       const error = await Counter.call(name, 'get').catch((thrown: CallError) => thrown);
@@ -209,7 +210,7 @@ for (const later of [false, true]) {
       await assert.rejects(Counter.stop(name), { code: 'noproc' });
     }));
 
-  test(`an init that fails frees its name of ${how} before the starter knows`, () =>
+  test(`a failed init releases its name in ${how} before the start rejects`, () =>
     node.run(async () => {
       const via = createRegistry(later);
       await assert.rejects(Counter.start(-1, { name: { via, name: 'x' } }), { code: 'start_failed' });
@@ -217,7 +218,7 @@ for (const later of [false, true]) {
     }));
 }
 
-test('a global name works with the registry that was given, for supervisors too', () =>
+test('a global name uses the configured registry, for supervisors too', () =>
   node.run(async () => {
     setGlobalRegistry(createRegistry(true));
     const name = { global: tuple('any', 'term') };
@@ -227,7 +228,7 @@ test('a global name works with the registry that was given, for supervisors too'
     await Supervisor.stop(name);
   }));
 
-test('without a registry a global name is refused, and the error says what is missing', () =>
+test('a global name is rejected with no_global_registry if no registry is configured', () =>
   node.run(async () => {
     await assert.rejects(Counter.call({ global: 'x' }, 'get'), {
       code: 'no_global_registry',
@@ -237,7 +238,7 @@ test('without a registry a global name is refused, and the error says what is mi
   }));
 
 for (const later of [false, true]) {
-  test(`sendRequest works by a name whose registry answers ${later ? 'later' : 'at once'}, and fails as the server does`, () =>
+  test(`sendRequest works with ${later ? 'an asynchronous' : 'a synchronous'} registry, and fails if the server is gone`, () =>
     node.run(async (self) => {
       const name = { via: createRegistry(later), name: 'q' };
       const counter = await Counter.startLink(4, { name });
@@ -256,7 +257,7 @@ for (const later of [false, true]) {
     }));
 }
 
-test('casts to a name whose registry answers later keep their order, go before a later call, and outlive their sender', () =>
+test('casts through an asynchronous registry stay in order, precede a later call, and outlive their sender', () =>
   node.run(async (self) => {
     const name = { via: createRegistry(true), name: 'ordered' };
     await Counter.startLink(0, { name });
@@ -268,7 +269,7 @@ test('casts to a name whose registry answers later keep their order, go before a
     assert.equal(await Counter.call(name, 'get'), 11);
   }));
 
-test('startMonitor gives a monitor from the start on; a start that fails leaves none and no DOWN', () =>
+test('startMonitor returns a monitor, and a failed start leaves no monitor and no DOWN', () =>
   node.run(async (self) => {
     const { pid, ref } = await Counter.startMonitor(7);
     assert.equal(await Counter.call(pid, 'stop'), 7);
@@ -279,7 +280,7 @@ test('startMonitor gives a monitor from the start on; a start that fails leaves 
     assert.equal(self.processInfo().messageQueueLen, 0);
   }));
 
-test('multiCall asks this node by default, and lists nodes without the server as bad; abcast reaches the others', () =>
+test('multiCall and abcast include this node by default, and multiCall lists nodes without the server as bad', () =>
   node.run(async (self) => {
     await Counter.startLink(1, { name: 'many' });
     Counter.abcast('many', 'inc');
@@ -291,7 +292,7 @@ test('multiCall asks this node by default, and lists nodes without the server as
     await GenServer.stop('many');
   }));
 
-test('what somebody would guess who knows OTP is answered, or refused with what is right', () =>
+test('start and childSpec reject OTP-style arguments, and isNodeDown matches only the given node', () =>
   node.run(async (self) => {
     await assert.rejects(
       GenServer.start(Counter as never),
@@ -305,7 +306,7 @@ test('what somebody would guess who knows OTP is answered, or refused with what 
     assert.equal((await self.receive(isNodeDown('b@127.0.0.1')))[1].name, 'b@127.0.0.1');
   }));
 
-test('a start gets a global name whose holder has ended just after it was refused', () =>
+test('a start gets a global name whose owner exited just after the first registration failed', () =>
   node.run(async () => {
     const registry = createRegistry(true);
     let asked = 0;

@@ -1,4 +1,4 @@
-/** A name whose registry is on another thread behaves as one whose registry is on this. */
+/** A via name must behave the same whether its registry is on this thread or on another one. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { atom, Exit, LocalNode } from '../../../runtime/index.ts';
@@ -32,7 +32,7 @@ for (const registry of ['on 0', 'on 1']) {
     return name;
   };
 
-  test(`${registry}: a caller that is killed does not come back`, () =>
+  test(`a caller that is killed does not resume, with the registry "${registry}"`, () =>
     node.run(async (self) => {
       const name = await start('killed');
       let isBack = false;
@@ -46,20 +46,20 @@ for (const registry of ['on 0', 'on 1']) {
       assert.equal(isBack, false);
     }));
 
-  test(`${registry}: a request is from who has sent it`, () =>
+  test(`a request carries the pid of its sender, with the registry "${registry}"`, () =>
     node.run(async (self) => {
       const response = await GenServer.receiveResponse(GenServer.sendRequest(await start('from'), 'who'));
       assert.ok(response?.kind === 'reply' && response.reply === self.pid);
     }));
 
-  test(`${registry}: order holds however the name is written`, () =>
+  test(`messages stay in order across different spellings of a name, with the registry "${registry}"`, () =>
     node.run(async () => {
       const name = await start('order');
       for (const i of [1, 2, 3, 4, 5]) GenServer.cast(Registry.via(atom(registry), 'order', 'a value'), i);
       assert.deepEqual(await GenServer.call(name, 'casts'), [1, 2, 3, 4, 5]);
     }));
 
-  test(`${registry}: a key counts as it is at the call`, async () => {
+  test(`a key is copied when the call is made, with the registry "${registry}"`, async () => {
     const name = await start({ id: 1 });
     const key = { id: 1 };
     GenServer.cast(Registry.via(registry, key), 'for 1');
@@ -69,7 +69,7 @@ for (const registry of ['on 0', 'on 1']) {
   });
 }
 
-test('those join a group who are in the list at the call', async () => {
+test('Pg.join copies the list of pids when it is called', async () => {
   const batch = [await Notes.start()];
   const joined = Pg.join('group', batch);
   batch.pop();

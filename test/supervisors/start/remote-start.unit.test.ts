@@ -1,4 +1,4 @@
-/** Servers that are started on other nodes, which have registered their classes, and supervised from here. */
+/** Tests starting and supervising servers on another node that has registered their classes. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { atom, Exit, isDown, isExit, LocalNode, tuple, type Pid, type Self } from '../../../runtime/index.ts';
@@ -29,7 +29,7 @@ after(async () => {
 const startThere = (): Promise<LocalNode> =>
   LocalNode.start({ name: B, cookie, epmd, threads: 1, logger: false, modules: startable(PlacedCounter, Sizes) });
 
-/** In a process of node A that traps exits. */
+/** Runs `fn` on node A, in a process that traps exits. */
 const run = (fn: (self: Self) => Promise<void>): Promise<void> => here.run(fn, { trapExit: true });
 
 class Unknown extends GenServer {
@@ -50,7 +50,7 @@ class Sizes extends GenServer<number[], Call<'take', number[]>, Uint8Array> {
   }
 }
 
-test('a class starts on another node that has registered it, linked, under a name of that node', () =>
+test('startLink starts a registered class on another node and registers its name there', () =>
   run(async (self) => {
     const counter = await PlacedCounter.startLink(5, { node: B, name: 'far_counter' });
     assert.equal(counter.nodeAtom, atom(B));
@@ -65,7 +65,7 @@ test('a class starts on another node that has registered it, linked, under a nam
     assert.equal((await self.receive(isExit(counter), PATIENCE)).reason, Exit.killed);
   }));
 
-test('from outside of a process nothing overtakes a large cast to another node', async () => {
+test('messages sent from outside a process do not overtake a large cast to another node', async () => {
   const far = await Sizes.start(undefined, { node: B });
   for (const server of [far, { via: { whereis: async () => far, register: () => false, unregister() {} }, name: 1 }]) {
     Sizes.cast(server, new Uint8Array(4_000_000));
@@ -74,7 +74,7 @@ test('from outside of a process nothing overtakes a large cast to another node',
   }
 });
 
-test('an init that fails there rejects the start here; a class that is not registered is refused with notsup', () =>
+test('a remote start rejects if init fails, the class is not registered, or the placement is invalid', () =>
   run(async () => {
     await assert.rejects(PlacedCounter.start(-1, { node: B }), { code: 'start_failed', reason: 'negative' });
     await assert.rejects(Unknown.start(undefined, { node: B }), { code: 'notsup' });
@@ -84,7 +84,7 @@ test('an init that fails there rejects the start here; a class that is not regis
     assert.equal(await PlacedCounter.call(own, 'thread'), 1);
   }));
 
-test('a supervisor restarts its child on the node it is placed on, and learns of the loss of that node', () =>
+test('a supervisor restarts a remote child on its node and notices the loss of that node', () =>
   run(async (self) => {
     const child = PlacedCounter.childSpec(1, { id: 'far', node: B, name: 'supervised' });
     const tree = await Supervisor.startLink({ intensity: 1, children: [child] });
@@ -97,7 +97,7 @@ test('a supervisor restarts its child on the node it is placed on, and learns of
     assert.equal(second.pid.nodeAtom, atom(B));
     assert.equal(await PlacedCounter.call(tuple(atom('supervised'), atom(B)), 'get'), 1);
     await there.stop();
-    // One restart is allowed; the second, on a node that is gone, is one too many.
+    // The intensity allows one restart, so the second restart, on the lost node, exceeds it.
     assert.equal((await self.receive(isExit(tree), PATIENCE)).reason, Exit.shutdown);
     there = await startThere();
   }));

@@ -1,11 +1,11 @@
-/** What servers and their supervisors keep of a start: as on the BEAM, only what a restart needs. */
+/** As on the BEAM, servers and supervisors retain start arguments only if a restart needs them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalNode } from '../../../runtime/index.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor, type InitResult } from '../../../supervisors/index.ts';
 import { memoryKept } from '../../kit/heap.ts';
 
-/** Its argument is its first state. */
+/** Uses its argument as the initial state and then discards it. */
 class Forgetful extends GenServer<unknown, never, never, unknown, unknown> {
   override init(bytes: unknown): InitResult<unknown> {
     return Next.ok(bytes, { continue: bytes });
@@ -17,14 +17,14 @@ class Forgetful extends GenServer<unknown, never, never, unknown, unknown> {
 
 const COUNT = 20;
 
-/** Of so many starts, how many arguments are still there. */
+/** Starts `COUNT` servers and returns how many of their 1 MB arguments are still in memory. */
 async function keptOf(start: (bytes: Uint8Array) => Promise<unknown>): Promise<number> {
   const before = memoryKept().arrayBuffers;
   for (let i = 0; i < COUNT; i++) await start(new Uint8Array(1e6));
   return Math.round((memoryKept().arrayBuffers - before) / 1e6);
 }
 
-test('arguments and first states are kept only for a restart', async (t) => {
+test('start arguments and initial states are retained only for restarts', async (t) => {
   const node = await LocalNode.start({ threads: 0 });
   t.after(() => node.stop());
   const once = { restart: 'temporary' } as const;

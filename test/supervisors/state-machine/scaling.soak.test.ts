@@ -1,4 +1,4 @@
-/** An event costs a state machine the same, however many others wait. */
+/** The cost of an event in a state machine must not depend on the number of waiting events and timeouts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -34,7 +34,7 @@ class Planned extends GenStateMachine<string, null, never, unknown, unknown, Pla
   }
 }
 
-/** Runs a machine until it has called `done` so often. */
+/** Runs a state machine until it has called `done` `count` times. */
 function runUntil(count: number, plan: (done: () => void) => Plan): Promise<void> {
   return node.run(async () => {
     let left = count;
@@ -50,7 +50,7 @@ function runUntil(count: number, plan: (done: () => void) => Plan): Promise<void
 const many = (length: number, one: (i: number) => MachineAction): MachineAction[] =>
   Array.from({ length }, (_, i) => one(i));
 
-test('what was postponed is handled in the next state, and each inserts an event', () =>
+test('postponed events that each insert another event are handled in linear time', () =>
   assertLinearFar(4000, (count) =>
     runUntil(count, (done) => ({
       first: [...many(count, () => Action.nextEvent({ kind: 'cast', message: 'later' })), Action.internal('go')],
@@ -64,7 +64,7 @@ test('what was postponed is handled in the next state, and each inserts an event
   ));
 
 for (const timeoutMs of [0, 1]) {
-  test(`timeouts of ${timeoutMs} ms come while as many others run, and each cancels one more`, () =>
+  test(`timeouts of ${timeoutMs} ms fire and cancel other timeouts in linear time`, () =>
     assertLinearFar(timeoutMs === 0 ? 1000 : 4000, (count) =>
       runUntil(count, (done) => ({
         first: [
@@ -82,7 +82,7 @@ for (const timeoutMs of [0, 1]) {
     ));
 }
 
-test('a machine that drives itself by a handler that awaits keeps nothing of its past events', async () => {
+test('a state machine that loops through an async handler does not retain its past events', async () => {
   const before = heapKept();
   let [left, grown] = [50_000, NaN];
   await runUntil(1, (done) => ({
@@ -94,5 +94,5 @@ test('a machine that drives itself by a handler that awaits keeps nothing of its
       return Transition.keep(null);
     },
   }));
-  assert.ok(grown < 3_000_000, `${grown} bytes more`);
+  assert.ok(grown < 3_000_000, `the heap grew by ${grown} bytes`);
 });

@@ -1,6 +1,4 @@
-/**
- * State machines: the contract of OTP's gen_statem about events, states, timeouts, postponing, entering and replies.
- */
+/** Tests `GenStateMachine` against OTP's `gen_statem`: events, timeouts, postponing, state enter calls and replies. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crashChannel, subscribe, type CrashReport } from '../../../runtime/channels.ts';
@@ -34,7 +32,7 @@ interface ProbeArgs {
   readonly log?: Log;
 }
 
-/** A machine whose behaviour each test gives. It starts in state `a` with 0. */
+/** A state machine whose callbacks each test supplies. It starts in state `a` with the data 0. */
 class Probe extends GenStateMachine<string, number, Call<unknown, unknown>, unknown, unknown, ProbeArgs> {
   #args: ProbeArgs | undefined;
   override init(args: ProbeArgs): MachineInit<string, number> {
@@ -60,13 +58,13 @@ class EnteringProbe extends Probe {
   }
 }
 
-/** What an event is about. */
+/** Returns the payload of an event. */
 const subject = (event: AnyEvent): unknown => {
   if (event.kind === 'call') return event.request;
   return event.kind === 'cast' || event.kind === 'info' ? event.message : event.content;
 };
 
-test('calls, casts and messages are events; a reply may be an action or come later from anywhere', () =>
+test('calls, casts and messages are events, and a reply can be an action or come later from any process', () =>
   node.run(async (self) => {
     const probe = await Probe.startLink({
       handle: (event, state, data) => {
@@ -89,7 +87,7 @@ test('calls, casts and messages are events; a reply may be an action or come lat
     assert.deepEqual(await getState(probe), tuple('a', 1));
   }));
 
-test('postponed events come again after the next change of state, oldest first and before newer ones', () =>
+test('postponed events are retried after the next state change, oldest first and before newer events', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -105,7 +103,7 @@ test('postponed events come again after the next change of state, oldest first a
     assert.deepEqual(await log.until(7), ['a 1', 'a 2', 'a same', 'a go', 'b 1', 'b 2', 'b 3']);
   }));
 
-test('inserted events come in order before postponed ones, which come before what is in the mailbox', () =>
+test('inserted events are handled in order, before postponed events, which precede the mailbox', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -120,7 +118,7 @@ test('inserted events come in order before postponed ones, which come before wha
     assert.deepEqual(await log.until(6), ['p', 'go', 'i1', 'i2', 'p', 'x']);
   }));
 
-test('a state timeout comes in its state only: a change of state cancels it', () =>
+test('a state change cancels the state timeout', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -136,7 +134,7 @@ test('a state timeout comes in its state only: a change of state cancels it', ()
     assert.deepEqual(await log.until(1), ['b second']);
   }));
 
-test('an event timeout comes when nothing else does; any event cancels it', () =>
+test('an event timeout fires only if no other event arrives first', () =>
   node.run(async (self) => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -154,7 +152,7 @@ test('an event timeout comes when nothing else does; any event cancels it', () =
     assert.deepEqual(await log.until(1), ['idle']);
   }));
 
-test('generic timeouts run by name through changes of state, one at a time, and can be cancelled and updated', () =>
+test('a named timeout survives state changes and can be replaced, canceled and updated', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -176,7 +174,7 @@ test('generic timeouts run by name through changes of state, one at a time, and 
     assert.deepEqual(await log.until(3), ['updated after in b', 'never set at once in b', 'replaced new in b']);
   }));
 
-test('a timeout of 0 comes after what is queued and before the mailbox; one that its state outlives is dropped', () =>
+test('a zero timeout fires after queued events and before the mailbox, unless a state change cancels it', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -192,7 +190,7 @@ test('a timeout of 0 comes after what is queued and before the mailbox; one that
     assert.deepEqual(await log.until(6), ['a go', 'a inserted', 'a zero', 'a drop', 'a change', 'b last']);
   }));
 
-test('states are entered at the start, at each change and on repeat, not when the state stays', () =>
+test('handleEnter runs at the start, on each state change and on repeat, but not when the state is kept', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await EnteringProbe.startLink({
@@ -220,7 +218,7 @@ test('states are entered at the start, at each change and on repeat, not when th
     ]);
   }));
 
-test('entering a state may be repeated, or name that state as the next; init may postpone, which does nothing', () =>
+test('handleEnter may repeat or return the current state, and a postpone action in init is ignored', () =>
   node.run(async () => {
     const log = createLog();
     const steps = [
@@ -238,7 +236,7 @@ test('entering a state may be repeated, or name that state as the next; init may
     assert.deepEqual(await log.until(6), ['a -> a 0', 'a 0', 'a -> b 0', 'a -> b 1', 'a -> b 2', 'b 3']);
   }));
 
-test('entering a state may not go elsewhere: the machine ends with the reason of OTP', () =>
+test("a state change in handleEnter crashes the state machine with OTP's reason", () =>
   node.run(async (self) => {
     const enter = (): unknown => Transition.next('c', 0);
     const probe = await EnteringProbe.start({ enter, handle: () => Transition.keepAll() });
@@ -247,7 +245,7 @@ test('entering a state may not go elsewhere: the machine ends with the reason of
     assert.deepEqual(reason[0], tuple(atom('bad_state_enter_return_from_state_function'), 'next'));
   }));
 
-test('actions of init are done before the first message', () =>
+test('the actions of init run before the first message', () =>
   node.run(async () => {
     const log = createLog();
     await Probe.startLink({
@@ -260,7 +258,7 @@ test('actions of init are done before the first message', () =>
     assert.deepEqual(await log.until(2), ['setup', 'zero']);
   }));
 
-test('stop runs terminate with the last state and data; stopAndReply answers before', () =>
+test('stopAndReply sends its replies and runs terminate with the last state and data', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.start({
@@ -275,13 +273,13 @@ test('stop runs terminate with the last state and data; stopAndReply answers bef
     assert.deepEqual(await log.until(1), ['terminate normal b 1']);
   }));
 
-test('stopAndReply takes no other action', () =>
+test('stopAndReply accepts only reply actions', () =>
   node.run(async () => {
     const probe = await Probe.start({ handle: () => Transition.stopAndReply(atom('normal'), Action.postpone()) });
     await assert.rejects(GenStateMachine.call(probe, 'stop'), /bad_reply_action_from_state_function/);
   }));
 
-test('a callback that fails in the middle of a chain ends the machine with the state from before that event', () =>
+test('when a callback throws on an inserted event, terminate gets the state from just before that event', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.start({
@@ -295,7 +293,7 @@ test('a callback that fails in the middle of a chain ends the machine with the s
     assert.match((await log.until(1))[0] ?? '', /^terminate .*boom.* b 1$/);
   }));
 
-test('a call of a machine waits for ever unless told otherwise, and its errors are those of gen_statem', () =>
+test('a call to a state machine has no timeout by default and fails with the reasons of gen_statem', () =>
   node.run(async () => {
     const probe = await Probe.start({
       handle: (event) => (subject(event) === 'bad' ? 'nonsense' : Transition.keepAll()),
@@ -321,7 +319,7 @@ test('a call of a machine waits for ever unless told otherwise, and its errors a
     );
   }));
 
-test('while a callback is awaited nothing else is handled', () =>
+test('no other event is handled while a callback is awaited', () =>
   node.run(async () => {
     const log = createLog();
     const probe = await Probe.startLink({
@@ -337,7 +335,7 @@ test('while a callback is awaited nothing else is handled', () =>
     assert.deepEqual(await log.until(4), ['begin 1', 'end 1', 'begin 2', 'end 2']);
   }));
 
-test('a function per state handles its events, with the machine as this', () =>
+test('a state machine can define one function per state, with the instance as this', () =>
   node.run(async (self: Self) => {
     type DoorCall = Call<'open' | 'close', string>;
     type DoorEvent = MachineEvent<DoorCall>;
@@ -363,7 +361,7 @@ test('a function per state handles its events, with the machine as this', () =>
     assert.equal(await self.receive({ timeoutMs: 1000 }), 'closed after 1');
   }));
 
-test('the report of a crash has the event that failed and the state then, also of one that was postponed', () =>
+test('a crash report contains the failing event and the current state, even for a postponed event', () =>
   node.run(async (self) => {
     const reports: CrashReport[] = [];
     const unsubscribe = subscribe(crashChannel, (report) => void reports.push(report));

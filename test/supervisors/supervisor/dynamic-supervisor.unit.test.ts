@@ -1,4 +1,4 @@
-/** DynamicSupervisor: children on demand, bounded, each with its own spec. */
+/** Tests `DynamicSupervisor`, which starts children on demand, each from its own spec. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ProcessExit } from '../../../runtime/index.ts';
@@ -50,7 +50,7 @@ test('children start on demand, ids may repeat, and all are listed and counted',
     await DynamicSupervisor.stop(supervisor);
   }));
 
-test("a start that exits or throws has Elixir's reasons, and not those of Erlang's catch", () =>
+test("a start function that exits or throws fails with Elixir's reasons, not those of Erlang's catch", () =>
   node.run(async () => {
     const supervisor = await DynamicSupervisor.startLink();
     const failure = async (thrown: unknown): Promise<SupervisorError> => {
@@ -65,7 +65,7 @@ test("a start that exits or throws has Elixir's reasons, and not those of Erlang
     await DynamicSupervisor.stop(supervisor);
   }));
 
-test('a start beyond maxChildren is refused with max_children until one has gone', () =>
+test('a start beyond maxChildren fails with max_children until a child is removed', () =>
   node.run(async () => {
     const supervisor = await DynamicSupervisor.startLink({ maxChildren: 1 });
     const first = await startChild(supervisor, idleSpec());
@@ -100,7 +100,7 @@ test('permanent and transient children restart from their own specs, temporary o
     assert.equal((await DynamicSupervisor.countChildren(supervisor)).active, 2);
   }));
 
-test('a restart that fails is tried again until it works', () =>
+test('a failed restart is retried until it succeeds', () =>
   node.run(async (self) => {
     let starts = 0;
     const supervisor = await DynamicSupervisor.startLink({ intensity: 10 });
@@ -119,7 +119,7 @@ test('a restart that fails is tried again until it works', () =>
     assert.equal(starts, 3);
   }));
 
-test('more restarts than intensity end it with shutdown, and its children with it', () =>
+test('exceeding the restart intensity shuts down the supervisor and its children', () =>
   node.run(async (self) => {
     const supervisor = await DynamicSupervisor.startLink({ intensity: 0 });
     const other = await startChild(supervisor, idleSpec());
@@ -141,7 +141,7 @@ test('extraArguments come before the arguments of every start', () =>
     assert.deepEqual(await self.receive({ timeoutMs: 1000 }), ['a', 'b']);
   }));
 
-test('at its end every child has its own shutdown time, and all have it at once', () =>
+test('at shutdown, all children are stopped concurrently, each with its own timeout', () =>
   node.run(async (self) => {
     const supervisor = await DynamicSupervisor.startLink();
     const stubborn: ChildSpec['start'] = (own) => own.spawnLink(idle, { trapExit: true });
@@ -151,16 +151,16 @@ test('at its end every child has its own shutdown time, and all have it at once'
     const polite = await startChild(supervisor, idleSpec());
     const monitors = [killed, late, later, polite].map((pid) => self.monitor(pid));
     const before = performance.now();
-    // One after the other they would take 1400 ms.
+    // Stopping the children one after the other would take 1400 ms.
     await beforeTimer(1_350, DynamicSupervisor.stop(supervisor));
     const tookMs = performance.now() - before;
     const reasons: unknown[] = [];
     for (const monitor of monitors) reasons.push((await self.receive(isDown(monitor))).reason);
     assert.deepEqual(reasons, [Exit.killed, Exit.killed, Exit.killed, Exit.shutdown]);
-    assert.ok(tookMs >= 799, `the last has 800 ms: ${tookMs}`);
+    assert.ok(tookMs >= 799, `the stop took ${tookMs} ms, less than the longest shutdown timeout`);
   }));
 
-test('options are checked at once, with the field that is wrong', () =>
+test('invalid options are rejected immediately with an error that names the field', () =>
   node.run(async () => {
     const start = (init: DynamicSupervisorInit): Promise<Pid> => DynamicSupervisor.startLink(init);
     await assert.rejects(start({ maxChildren: -1 }), /invalid max children -1/);
@@ -169,7 +169,7 @@ test('options are checked at once, with the field that is wrong', () =>
     await assert.rejects(start({ autoShutdown: 'allSignificant' } as never), /invalid auto shutdown/);
     const significant = {
       id: 1,
-      start: () => assert.fail('it is not started'),
+      start: () => assert.fail('the child must not be started'),
       restart: 'temporary',
       significant: true,
     } as const;

@@ -1,4 +1,4 @@
-/** One end that is told to many, and many ends at once. */
+/** Tests an exit that many processes observe, and many simultaneous exits. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, isExit } from '../../../runtime/index.ts';
@@ -12,7 +12,7 @@ import { assertLinearFar } from '../linear.ts';
 const node = createTestNode();
 
 test(
-  'each monitor, caller and link has a reason of its own',
+  'each monitor, caller and link gets its own copy of the exit reason',
   inProcess(async (self, scheduler) => {
     self.trapExit(true);
     const pid = self.spawnLink((own) => own.exit([1, 2]));
@@ -28,7 +28,7 @@ test(
 );
 
 test(
-  'monitors from afar by names that are gone are taken back in linear time',
+  'remote monitors on names that have since been unregistered are removed in linear time',
   inProcess((self, scheduler) =>
     assertLinearFar(4000, (count) => {
       const [far, name] = [new Pid(atom('far@host'), 1, 0, 1), atom('moving')];
@@ -63,7 +63,7 @@ test('members that have just died leave a group in linear time', () =>
     }),
   ));
 
-test('tasks of a stream that all end a moment too late are given up in linear time', () =>
+test('stream tasks that all finish just after their timeout are discarded in linear time', () =>
   assertLinearFar(1000, (count) =>
     node.run(async () => {
       const late = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 105));

@@ -1,3 +1,4 @@
+/** Tests the pure functions that decide which children a supervisor stops and restarts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom } from '../../../runtime/term/atom.ts';
@@ -18,7 +19,7 @@ interface Named extends PlannedChild {
   readonly id: string;
 }
 
-/** 'a' permanent, 'a~' temporary, 'a?' transient, 'a-' without a process, 'a!' significant. */
+/** Parses a list of children: `a` is permanent, `a~` temporary, `a?` transient, `a-` not running, `a!` significant. */
 function parse(text: string): Named[] {
   return text.split(' ').map((word) => ({
     id: word.charAt(0),
@@ -48,7 +49,7 @@ const table: [keyof typeof strategies, string, string, string][] = [
 ];
 
 for (const [strategy, before, failed, expected] of table) {
-  test(`${strategy} of ${before} when ${failed} ends stops and starts ${expected}`, () => {
+  test(`when ${failed} exits among "${before}", ${strategy} plans to stop/start "${expected}"`, () => {
     const children = parse(before);
     const child = children.find((one) => one.id === failed);
     assert.ok(child !== undefined);
@@ -70,7 +71,7 @@ const exits: [Restart, unknown, string][] = [
 ];
 
 for (const [restart, reason, fate] of exits) {
-  test(`a ${restart} child that ends with ${String(reason)}: ${fate}`, () => {
+  test(`the plan for a ${restart} child that exits with ${String(reason)} is "${fate}"`, () => {
     const child = { restart, significant: false, active: true };
     assert.deepEqual(planExit(child, reason, 'anySignificant', true), { child: fate, shutdown: false });
   });
@@ -87,7 +88,7 @@ const automatic: [AutoShutdown, string, string, unknown, boolean][] = [
 ];
 
 for (const [autoShutdown, before, ended, reason, shutdown] of automatic) {
-  test(`autoShutdown ${autoShutdown} of ${before} when ${ended} ends with ${String(reason)}: ${shutdown}`, () => {
+  test(`when ${ended} exits with ${String(reason)} among "${before}", autoShutdown ${autoShutdown} yields ${shutdown}`, () => {
     const children = parse(before);
     const child = children.find((one) => one.id === ended);
     assert.ok(child !== undefined);
@@ -96,7 +97,7 @@ for (const [autoShutdown, before, ended, reason, shutdown] of automatic) {
   });
 }
 
-test('restarts up to the intensity are borne, one more within the period is too many', () => {
+test('restarts up to the intensity are allowed, and one more within the period exceeds it', () => {
   const window = new RestartWindow(2, 5000);
   const exceeded = [0, 10, 20, 5000, 5010, 5011].map((nowMs) => window.add(nowMs));
   assert.deepEqual(exceeded, [false, false, true, true, true, true]);
@@ -109,7 +110,7 @@ test('restarts up to the intensity are borne, one more within the period is too 
   assert.equal(new RestartWindow(0, 1).add(0), true);
 });
 
-test('the window keeps no more times than it needs', () => {
+test('the restart window stores only the timestamps that it needs', () => {
   const window = new RestartWindow(3, 1000);
   for (let nowMs = 0; nowMs < 100; nowMs++) window.add(nowMs);
   assert.equal(window.size, 4);

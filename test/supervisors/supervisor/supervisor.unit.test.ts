@@ -1,3 +1,4 @@
+/** Tests `Supervisor` on one thread: strategies, restart types, shutdown and changes at run time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDown } from '../../../runtime/process/message.ts';
@@ -25,7 +26,7 @@ interface WorkerArgs {
   readonly slowEnd?: boolean;
 }
 
-/** Logs its start and end. `outcomes`: one per start ('ok' when used up). */
+/** Logs its start and termination. Each start consumes one entry of `outcomes`, and succeeds if none is left. */
 class Worker extends GenServer<WorkerArgs, never, 'crash' | 'leave', unknown, WorkerArgs> {
   override init(args: WorkerArgs): InitResult<WorkerArgs> {
     this.self.trapExit(true);
@@ -69,7 +70,7 @@ async function endOf(self: Self, pid: Pid): Promise<unknown> {
   return (await self.receive(isDown(self.monitor(pid)), { timeoutMs: 60_000 })).reason;
 }
 
-test('children start in order and end in reverse when the supervisor is stopped', () =>
+test('children start in order and stop in reverse order', () =>
   node.run(async () => {
     const log = createLog();
     const tree = await Supervisor.startLink({ children: ['a', 'b', 'c'].map((id) => worker(log, id)) });
@@ -85,7 +86,7 @@ const strategies: [NonNullable<SupervisorInit['strategy']>, string[]][] = [
 ];
 
 for (const [strategy, expected] of strategies) {
-  test(`${strategy}: what happens when the second of three children crashes`, () =>
+  test(`the ${strategy} strategy restarts the right children when the second of three crashes`, () =>
     node.run(async () => {
       const log = createLog();
       const tree = await Supervisor.startLink({ strategy, children: ['a', 'b', 'c'].map((id) => worker(log, id)) });
@@ -96,7 +97,7 @@ for (const [strategy, expected] of strategies) {
     }));
 }
 
-test('one restart more than the intensity allows ends the supervisor with shutdown', () =>
+test('exceeding the restart intensity makes the supervisor exit with shutdown', () =>
   node.run(async (self) => {
     const log = createLog();
     const tree = await Supervisor.startLink({
@@ -113,7 +114,7 @@ test('one restart more than the intensity allows ends the supervisor with shutdo
     assert.deepEqual(log.lines, ['+a', '+b', '+a', '+a', '-b shutdown']);
   }));
 
-test('a child that fails to start ends those before it and the start; the reason is that of OTP', () =>
+test("if a child fails to start, the earlier children are stopped and the start fails with OTP's reason", () =>
   node.run(async (self) => {
     const log = createLog();
     const children = [worker(log, 'a'), worker(log, 'b', {}, { outcomes: ['fail'] }), worker(log, 'c')];
@@ -127,7 +128,7 @@ test('a child that fails to start ends those before it and the start; the reason
     assert.equal(self.processInfo().links.length, 0);
   }));
 
-test('a restart that fails is tried again, each try counted, and other requests are served between', () =>
+test('a failed restart is retried until it succeeds', () =>
   node.run(async () => {
     const log = createLog();
     const children = [worker(log, 'a', {}, { outcomes: ['ok', 'fail', 'fail', 'ok'] })];
@@ -138,7 +139,7 @@ test('a restart that fails is tried again, each try counted, and other requests 
     await Supervisor.stop(tree);
   }));
 
-test('transient and temporary children: when they come back and when they are forgotten', () =>
+test('a transient child is restarted only after a crash, and a temporary child is removed when it exits', () =>
   node.run(async (self) => {
     const log = createLog();
     const children = [worker(log, 'r', { restart: 'transient' }), worker(log, 't', { restart: 'temporary' })];
@@ -157,7 +158,7 @@ test('transient and temporary children: when they come back and when they are fo
     await Supervisor.stop(tree);
   }));
 
-test('a child that does not end in time is killed; brutalKill does not ask', () =>
+test('a child that exceeds its shutdown timeout is killed, and brutalKill skips terminate', () =>
   node.run(async () => {
     const log = createLog();
     const slow = worker(log, 'slow', { shutdown: 20 }, { slowEnd: true });
@@ -167,7 +168,7 @@ test('a child that does not end in time is killed; brutalKill does not ask', () 
     assert.deepEqual(log.lines, ['+slow', '+brutal', '-slow shutdown']);
   }));
 
-test('children are added, ended, restarted and deleted at run time, with the refusals of OTP', () =>
+test("children can be added, terminated, restarted and deleted at run time, with OTP's errors", () =>
   node.run(async () => {
     const log = createLog();
     const tree = await Supervisor.startLink({ children: [worker(log, 'a')] });
@@ -192,7 +193,7 @@ test('children are added, ended, restarted and deleted at run time, with the ref
     await Supervisor.stop(tree);
   }));
 
-test('a simpleOneForOne starts children from its template and restarts each with its own arguments', () =>
+test('a simpleOneForOne supervisor starts children from its template and restarts each with its own arguments', () =>
   node.run(async (self) => {
     const log = createLog();
     const template: ChildSpec = {
@@ -211,7 +212,7 @@ test('a simpleOneForOne starts children from its template and restarts each with
     assert.deepEqual(log.lines, ['+one', '+two', '+one', '-two shutdown', '-one shutdown']);
   }));
 
-test('supervisors nest: a class with init is a child of another, and a tree ends as a whole with its parent', () =>
+test('supervisors can be nested, and the whole tree stops when its parent exits', () =>
   node.run(async (self) => {
     const log = createLog();
     class Inner extends Supervisor<string> {
@@ -236,7 +237,7 @@ test('supervisors nest: a class with init is a child of another, and a tree ends
     assert.deepEqual(log.lines.slice(4), ['-b shutdown', '-in2 shutdown', '-in1 shutdown', '-a shutdown']);
   }));
 
-test('a significant child that leaves takes its supervisor along when autoShutdown says so', () =>
+test('the exit of a significant child shuts down a supervisor with autoShutdown', () =>
   node.run(async (self) => {
     const log = createLog();
     const children = [worker(log, 'a'), worker(log, 'b', { restart: 'transient', significant: true })];
@@ -260,7 +261,7 @@ test('a start function that throws fails the start with EXIT and the error', () 
     });
   }));
 
-test('strange messages and requests do not harm a supervisor', () =>
+test('unexpected messages and requests do not crash a supervisor', () =>
   node.run(async (self) => {
     const log = createLog();
     const tree = await Supervisor.startLink({ children: [worker(log, 'a')] });

@@ -1,4 +1,4 @@
-/** Rules of Task and Pg, each tried with Elixir 1.14 on OTP 25 first. */
+/** Edge cases of `Task` and related APIs. The rules for `Task` and `Pg` were checked against Elixir 1.14 on OTP 25. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, type Pid, type Self } from '../../../runtime/index.ts';
@@ -26,7 +26,7 @@ test('no result arrives after awaitMany has timed out or failed, or after ignore
     assert.deepEqual(self.processInfo().messages, []);
   }));
 
-test('who traps exits gets the end of a task of a stream as an outcome only, whatever its reason', () =>
+test('a process that traps exits sees the exit of a stream task only as an outcome, whatever the reason', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const reasons = [atom('boom'), Exit.kill];
@@ -39,7 +39,7 @@ test('who traps exits gets the end of a task of a stream as an outcome only, wha
     assert.deepEqual(self.processInfo().messages, []);
   }));
 
-test('a slow item of a stream in order does not hold up the work on the next ones', () =>
+test('a slow item in an ordered stream does not delay the work on later items', () =>
   node.run(async () => {
     let release = (): void => undefined;
     const released = new Promise<void>((resolve) => (release = resolve));
@@ -49,7 +49,7 @@ test('a slow item of a stream in order does not hold up the work on the next one
     assert.deepEqual(kinds, Array(5).fill('ok'));
   }));
 
-test('a task is what was named, with its own arguments, whatever extraArguments its supervisor has', () =>
+test('the extraArguments of a task supervisor change neither the function nor the arguments of a task', () =>
   node.run(async (self) => {
     const other = 'data:text/javascript,export const f = () => "other"';
     const named = { module: 'data:text/javascript,export const f = (_, ...all) => all', exported: 'f', args: [1] };
@@ -63,7 +63,7 @@ test('a task is what was named, with its own arguments, whatever extraArguments 
     }
   }));
 
-test('nobody may join a group; what is no pid cannot leave one', () =>
+test('Pg.join accepts an empty list, and Pg.leave rejects a value that is not a pid', () =>
   node.run(async () => {
     await Pg.startLink();
     await Pg.join('group', []);
@@ -71,11 +71,11 @@ test('nobody may join a group; what is no pid cannot leave one', () =>
     await Pg.stop();
   }));
 
-test('a promise is no source of a stream', async () => {
+test('a promise is rejected as the source of a stream', async () => {
   await assert.rejects(Task.asyncStream(Promise.resolve([]) as never, String).next(), { code: 'badarg' });
 });
 
-test('a stream works in the context of a process that has ended, and rejects when that ends meanwhile', async () => {
+test('a stream can start in the context of an exited process, but rejects if its process exits while it runs', async () => {
   type Next = Promise<IteratorResult<unknown>>;
   const first = (work: () => unknown): Next => Task.asyncStream([1], work).next();
   const [afterwards, meanwhile] = await node.run(async (): Promise<[Next, Next]> => [
@@ -86,7 +86,7 @@ test('a stream works in the context of a process that has ended, and rejects whe
   assert.deepEqual((await afterwards).value, { kind: 'ok', value: 'done' });
 });
 
-test('the tasks of a stream have ended when its loop is left', () =>
+test('the tasks of a stream have exited by the time its loop is left', () =>
   node.run(async (self) => {
     const pids: Pid[] = [];
     const work = (i: number, own: Self): unknown => {
@@ -101,14 +101,14 @@ test('the tasks of a stream have ended when its loop is left', () =>
     assert.equal(await self.receive({ timeoutMs: 1, otherwise: 'unharmed' }), 'unharmed');
   }));
 
-test('a server that waits for its own stop is told so', () =>
+test('a server that waits for its own stop gets calling_self', () =>
   node.run(async () => {
     const agent = await Agent.startLink(() => 0);
     const stop = (): Promise<unknown> => Agent.stop(agent).catch((error: { code: string }) => error.code);
     assert.equal(await Agent.get(agent, stop), 'calling_self');
   }));
 
-test('updates of an entry that one process makes side by side all count, also after one that throws', () =>
+test('concurrent updates of a registry entry by one process all apply, even after one of them throws', () =>
   node.run(async () => {
     await Registry.startLink({ name: 'counted', keys: 'unique' });
     await Registry.register('counted', 'k', 0);
@@ -119,12 +119,12 @@ test('updates of an entry that one process makes side by side all count, also af
     assert.deepEqual(await Promise.all(updates), [1, null, 2]);
   }));
 
-test('what is undefined in the options of a child has its default', () => {
+test('an undefined option of childSpec takes its default', () => {
   const { id, restart } = Task.childSpec(() => 1, { id: undefined, restart: undefined as never });
   assert.deepEqual([id, restart, Agent.childSpec(() => 1, { id: undefined }).id], ['Task', 'temporary', 'Agent']);
 });
 
-test('who leaves a stream waits for its source to close, and hears of a failure', () =>
+test('leaving a stream waits for its source to close and propagates a failure to close', () =>
   node.run(async () => {
     const source = {
       [Symbol.asyncIterator]: () => ({
@@ -143,7 +143,7 @@ test('who leaves a stream waits for its source to close, and hears of a failure'
     });
   }));
 
-test('a source that has ended by itself is not closed', (t) =>
+test('an exhausted source is not closed', (t) =>
   node.run(async () => {
     const source = Object.assign([1].values(), {
       return: t.mock.fn(() => ({ done: true, value: undefined }) as const),

@@ -1,4 +1,4 @@
-/** Tasks on other threads, tasks that wait for an owner who may not come back, and tasks that are let go. */
+/** Tests tasks on other threads, tasks whose owner exits during the start, and ignored tasks. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -21,10 +21,10 @@ const threadOf = (add: number): { module: string; exported: string; args: unknow
 const node = await LocalNode.start({ threads: 2, logger: false });
 after(() => node.stop());
 
-/** In a process that traps exits. */
+/** Runs `fn` in a process that traps exits. */
 const run = (fn: (self: Self) => Promise<void>): Promise<void> => node.run(fn, { trapExit: true });
 
-test('asyncPlaced runs an exported function on the thread it is told, and its result is awaited as any', () =>
+test('asyncPlaced runs an exported function on the given thread and returns an ordinary task', () =>
   run(async (self) => {
     const tasks = await Promise.all([1, 2].map((thread) => Task.asyncPlaced(threadOf(10), { thread })));
     assert.deepEqual(
@@ -36,7 +36,7 @@ test('asyncPlaced runs an exported function on the thread it is told, and its re
     assert.deepEqual(self.processInfo().monitors, []);
   }));
 
-test('a placed task that fails is told to its owner, through the link too; what does not exist fails so', () =>
+test('a placed task reports its failure through its outcome and its link, and fails if the export is missing', () =>
   run(async (self) => {
     const failing = await Task.asyncPlaced({ module: MODULE, exported: 'leave', args: ['bad'] }, { thread: 1 });
     assert.deepEqual(await Task.yield(failing), { kind: 'exit', reason: 'bad' });
@@ -56,7 +56,7 @@ test('a placed task that fails is told to its owner, through the link too; what 
     }
   }));
 
-test('a task supervisor on another thread runs module starts there, awaited, linked or not, and in streams of the caller', () =>
+test('a task supervisor on another thread runs exported functions there as linked, unlinked and detached tasks', () =>
   run(async (self) => {
     const tasks = await PlacedTasks.startLink(undefined, { thread: 2 });
     assert.equal(await Task.await(await TaskSupervisor.async(tasks, threadOf(20))), 22);
@@ -71,7 +71,7 @@ test('a task supervisor on another thread runs module starts there, awaited, lin
     assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.shutdown);
   }));
 
-test('a task that waits for its owner ends with {shutdown, Reason} when that ends first, and runs nothing', () =>
+test('a task that is waiting for its owner exits with {shutdown, Reason} without running if the owner exits', () =>
   run(async (self) => {
     let ran = false;
     const owner = self.spawn(async (own) => own.exit(await own.receive()));
@@ -81,7 +81,7 @@ test('a task that waits for its owner ends with {shutdown, Reason} when that end
     assert.equal(ran, false);
   }));
 
-test('a supervised task whose owner ended while it was being started ends too, and runs nothing', (t) =>
+test('a supervised task exits without running if its owner exits during the start', (t) =>
   run(async (self) => {
     const tasks = await TaskSupervisor.startLink();
     await trace(tasks, true);
@@ -97,7 +97,7 @@ test('a supervised task whose owner ended while it was being started ends too, a
     const [owner, ref] = self.spawnMonitor(
       async (own) => void (await TaskSupervisor.asyncNolink(tasks, () => (ran = true), { self: own })),
     );
-    // It has asked when its question waits at the supervisor.
+    // Wait until the owner's request is in the supervisor's mailbox.
     while ((await self.processInfo(tasks))?.messageQueueLen === 0) await nextTurn();
     self.exit(owner, Exit.kill);
     await self.receive(isDown(ref), PATIENCE);
@@ -107,7 +107,7 @@ test('a supervised task whose owner ended while it was being started ends too, a
     await TaskSupervisor.stop(tasks);
   }));
 
-test('ignore lets a task go on alone: neither its result nor its end reaches the former owner', () =>
+test('ignore detaches a task, so neither its result nor its exit reaches the former owner', () =>
   run(async (self) => {
     const task = Task.async(async (own) => own.exit(await own.receive()));
     Task.ignore(task);
@@ -123,10 +123,10 @@ test('ignore lets a task go on alone: neither its result nor its end reaches the
     assert.equal((await self.receive(isDown(end), PATIENCE)).reason, Exit.normal);
     assert.equal(self.processInfo().messageQueueLen, 0);
     const [, foreign] = self.spawnMonitor((own) => Task.ignore(task, { self: own }));
-    assert.notEqual((await self.receive(isDown(foreign), PATIENCE)).reason, Exit.normal, 'of another owner: badarg');
+    assert.notEqual((await self.receive(isDown(foreign), PATIENCE)).reason, Exit.normal, 'only the owner may ignore');
   }));
 
-test('neither a task nor a server begins in a process that has ended while its module was loaded', async (t) => {
+test('a task or server does not start if its process exits while its module is loading', async (t) => {
   const begin = t.mock.fn();
   t.mock.method(node.scheduler.spawner, 'loadFunction', () => nextTurn(Object.assign(() => begin(), { runIn: begin })));
   const started = await node.run((self) => [

@@ -1,4 +1,4 @@
-/** A stream of tasks under a supervisor. */
+/** Tests streams of supervised tasks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -13,7 +13,7 @@ async function countOk(outcomes: AsyncIterable<{ readonly kind: string }>): Prom
   return count;
 }
 
-test('as many at once as the supervisor has places', () =>
+test('a supervised stream succeeds when maxConcurrency equals maxChildren', () =>
   node.run(async () => {
     const supervisor = await TaskSupervisor.startLink({ maxChildren: 4 });
     const work = async (item: number): Promise<void> => {
@@ -23,7 +23,7 @@ test('as many at once as the supervisor has places', () =>
     assert.equal(await countOk(outcomes), 100);
   }));
 
-test('no item begins after the loop was left', () =>
+test('a supervised stream starts no item after its loop is left', () =>
   node.run(async () => {
     const supervisor = await TaskSupervisor.startLink();
     const begun: number[] = [];

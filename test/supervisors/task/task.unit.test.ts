@@ -1,4 +1,4 @@
-/** Tasks: Elixir's contract of async, await, yield, shutdown, and streams with bounded concurrency. */
+/** Tests `Task` against Elixir's: async, await, yield, shutdown, and streams with bounded concurrency. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDown, isExit } from '../../../runtime/process/message.ts';
@@ -20,7 +20,7 @@ async function errorOf(promise: Promise<unknown>): Promise<CallError> {
   );
 }
 
-test('await gives the result of the task, and nothing is left behind', () =>
+test('await returns the result of the task and leaves no monitor or message', () =>
   node.run(async (self) => {
     const task = Task.async(async (own) => {
       assert.notEqual(own.pid, self.pid);
@@ -32,7 +32,7 @@ test('await gives the result of the task, and nothing is left behind', () =>
     assert.equal(self.processInfo().monitors.length, 0);
   }));
 
-test('a task that crashes ends its owner through the link, unless that traps exits: then await rejects with the reason', () =>
+test('a task that crashes kills its owner through the link, or makes await reject if the owner traps exits', () =>
   node.run(async (self) => {
     const boom = (): never => {
       throw new Error('boom');
@@ -46,7 +46,7 @@ test('a task that crashes ends its owner through the link, unless that traps exi
     assert.deepEqual(error.reason, tuple(error.why, tuple(atom('Task'), atom('await'), [task.pid, 5000])));
   }));
 
-test('await that takes too long rejects with timeout, and the late result never arrives', () =>
+test('await rejects with timeout, and the late result never arrives', () =>
   node.run(async (self) => {
     const task = Task.async(async (own) => {
       await own.receive((message): message is unknown => message === 'go');
@@ -72,11 +72,11 @@ test('only the owner of a task can await it', () =>
     assert.equal(await Task.await(task), 1);
   }));
 
-test('async outside of a process is refused', () => {
+test('async is rejected outside a process', () => {
   assert.throws(() => Task.async(() => 1), { code: 'badarg' });
 });
 
-test('yield gives undefined while the task runs and its outcome later; yieldMany shares one time', () =>
+test('yield returns undefined while the task runs and its outcome later, and yieldMany shares one timeout', () =>
   node.run(async (self) => {
     const slow = Task.async(async (own) => {
       await own.receive((message): message is unknown => message === 'go');
@@ -91,7 +91,7 @@ test('yield gives undefined while the task runs and its outcome later; yieldMany
     assert.deepEqual(await Task.yield(failing), { kind: 'exit', reason: atom('enough') });
   }));
 
-test('awaitMany gives the results in the order of the tasks', () =>
+test('awaitMany returns the results in the order of the tasks', () =>
   node.run(async (self) => {
     const wait = async (own: Self): Promise<string> => {
       await own.receive((message): message is unknown => message === 'go');
@@ -103,7 +103,7 @@ test('awaitMany gives the results in the order of the tasks', () =>
     assert.deepEqual([first, second], ['first', 2]);
   }));
 
-test('shutdown unlinks and ends a task; one that had replied gives its result, one that had failed its reason', () =>
+test('shutdown stops a running task, and returns the result or exit reason of a finished task', () =>
   node.run(async (self) => {
     const hanging = Task.async(forEver);
     assert.equal(await Task.shutdown(hanging), undefined);
@@ -147,7 +147,7 @@ test('a server that starts a task reads its result in handleInfo', () =>
     assert.deepEqual(await log.until(1), ['{"kind":"ok","value":5}']);
   }));
 
-test('asyncStream never runs more than maxConcurrency at once and gives the outcomes in order', () =>
+test('asyncStream never runs more than maxConcurrency tasks at once and yields the outcomes in order', () =>
   node.run(async (self) => {
     let running = 0;
     let most = 0;
@@ -167,7 +167,7 @@ test('asyncStream never runs more than maxConcurrency at once and gives the outc
     assert.equal(self.processInfo().messageQueueLen, 0);
   }));
 
-test('asyncStream with ordered: false gives outcomes as they come', () =>
+test('asyncStream with ordered: false yields the outcomes in order of completion', () =>
   node.run(async () => {
     const work = async (delayMs: number, own: Self): Promise<number> => {
       own.sendAfter(delayMs, own.pid, 'go');
@@ -183,7 +183,7 @@ test('asyncStream with ordered: false gives outcomes as they come', () =>
     );
   }));
 
-test('a stream is lazy: it takes no more of its source than fits, and leaving it kills what runs', () =>
+test('a stream reads its source lazily, and leaving the stream kills the running tasks', () =>
   node.run(async (self) => {
     let taken = 0;
     let closed = false;
@@ -211,7 +211,7 @@ test('a stream is lazy: it takes no more of its source than fits, and leaving it
     assert.equal(closed, true);
   }));
 
-test('a task of a stream that takes too long ends the stream, or is killed and reported, as asked', () =>
+test('a stream task that times out fails the stream or is killed and reported, depending on onTimeout', () =>
   node.run(async () => {
     const work = (item: number, own: Self): unknown => (item === 2 ? forEver(own) : item);
     const killing = Task.asyncStream([1, 2, 3], work, { timeoutMs: 20, onTimeout: 'killTask', maxConcurrency: 2 });
@@ -224,7 +224,7 @@ test('a task of a stream that takes too long ends the stream, or is killed and r
     assert.deepEqual(await ending.next(), { value: undefined, done: true });
   }));
 
-test('a task of a stream that fails is an outcome to an owner that traps exits, and the end of one that does not', () =>
+test('a failed stream task is an outcome if the owner traps exits, and otherwise kills the owner', () =>
   node.run(async (self) => {
     const work = (item: number, own: Self): number => (item === 2 ? own.exit(atom('bad')) : item);
     const outcomes: unknown[] = [];
@@ -236,7 +236,7 @@ test('a task of a stream that fails is an outcome to an owner that traps exits, 
     assert.equal((await self.receive(isDown(ref), { timeoutMs: 60_000 })).reason, atom('bad'));
   }));
 
-test('streams work outside of any process, with sources that are async, and pass on the failure of a source', async () => {
+test('a stream works outside a process, accepts an async source and propagates its error', async () => {
   async function* source(): AsyncGenerator<number> {
     yield 1;
     await Promise.resolve();
@@ -257,7 +257,7 @@ test('streams work outside of any process, with sources that are async, and pass
   ]);
 });
 
-test('tasks of a stream end with the process that consumes it', () =>
+test('the tasks of a stream exit with the process that consumes it', () =>
   node.run(async (self) => {
     const consumer = self.spawn(async () => {
       const work = (_item: number, own: Self): unknown => {
@@ -272,7 +272,7 @@ test('tasks of a stream end with the process that consumes it', () =>
     assert.equal((await self.receive(isDown(monitor), { timeoutMs: 60_000 })).reason, Exit.killed);
   }));
 
-test('a supervised task that fails is an outcome of asyncNolink, and its supervisor lives on', () =>
+test('the failure of an asyncNolink task is an outcome, and its supervisor keeps running', () =>
   node.run(async (self) => {
     const tasks = await TaskSupervisor.startLink();
     const failing = await TaskSupervisor.asyncNolink(tasks, (own) => own.exit(atom('bad')));
@@ -286,7 +286,7 @@ test('a supervised task that fails is an outcome of asyncNolink, and its supervi
     assert.equal((await self.receive(isDown(monitor), { timeoutMs: 60_000 })).reason, Exit.shutdown);
   }));
 
-test('maxChildren refuses more tasks; those of a supervised stream that fail are outcomes', () =>
+test('maxChildren limits the number of tasks, and failed tasks of a supervised stream are outcomes', () =>
   node.run(async () => {
     const tasks = await TaskSupervisor.startLink({ maxChildren: 1 });
     await TaskSupervisor.startTask(tasks, forEver);
