@@ -90,7 +90,7 @@ test('killing a tree reaches every descendant when there are many children on a 
   const start = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false), { trapExit: true });
   const tree = { name: 'wide', stopTimeoutMs: 20, children: [first, ...idle, { id: 'hangs', start }] };
   const application = await Application.start(tree, { signals: [], logger: false });
-  await node.spawn(placed, 'dawdleBeside', ['stubborn'], { thread: 1 });
+  await node.spawn(placed, 'slowThreadWhileRegistered', ['stubborn'], { thread: 1 });
   assert.deepEqual((await application.stop()).killed, ['wide']);
   await node.run((self) => self.receive(isDown(self.monitor('stubborn')), PATIENCE));
 });
@@ -130,9 +130,9 @@ test('a stop that times out immediately still stops the server', () =>
 
 test('a stop that times out leaves no helper process waiting for the unresponsive server', () =>
   node.run(async (self) => {
-    const deaf = self.spawnLink((own) => own.receive(isDown()));
+    const unresponsive = self.spawnLink((own) => own.receive(isDown()));
     const before = new Set(node.scheduler.processes());
-    await assert.rejects(GenServer.stop(deaf, undefined, { timeoutMs: 0 }), { code: 'timeout' });
+    await assert.rejects(GenServer.stop(unresponsive, undefined, { timeoutMs: 0 }), { code: 'timeout' });
     await until(() => [...node.scheduler.processes()].every((one) => before.has(one)));
   }));
 

@@ -108,7 +108,7 @@ export class PlacedStubborn extends Supervisor<number> {
 }
 
 /** Blocks each event loop turn of its thread for 5 ms, for as long as the name is registered. */
-export async function dawdleBeside(self: Self, name: string): Promise<void> {
+export async function slowThreadWhileRegistered(self: Self, name: string): Promise<void> {
   while (self.whereis(name) !== undefined) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
     await new Promise(setImmediate);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Exit, LocalNode, type Pid } from '../../runtime/index.ts';
 import { getState, replaceState, Task } from '../../supervisors/index.ts';
 import { freePort } from '../kit/ports.ts';
-import { Seen } from './seen-server.ts';
+import { Fragile } from './fragile-server.ts';
 import { errorWith } from '../kit/errors.ts';
 
 const PATIENCE = { timeout: 60_000 };
@@ -37,7 +37,7 @@ for (const threads of [0, 2])
     async (t) => {
       const options = { cookie: 'far', epmd: { port: await freePort() } };
       const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1', threads });
-      const server = await Seen.start(undefined, { thread: threads });
+      const server = await Fragile.start(undefined, { thread: threads });
       const peer = await LocalNode.start({ ...options, name: 'peer@127.0.0.1', threads: 0 });
       t.after(() => Promise.all([own.stop(), peer.stop()]));
       await peer.run(async (self) => {

@@ -22,11 +22,11 @@ import { GenServer, Supervisor, trace } from '../../supervisors/index.ts';
 import { startProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { createLog } from './kit.ts';
-import { Seen } from './seen-server.ts';
+import { Fragile } from './fragile-server.ts';
 import { error } from '../../runtime/log-table.ts';
 import { LogRecorder } from '../kit/log.ts';
 
-const PLACED = new URL('./seen-server.js', import.meta.url).href;
+const PLACED = new URL('./fragile-server.js', import.meta.url).href;
 
 let node: LocalNode;
 const log = new LogRecorder();
@@ -56,7 +56,7 @@ function watch<T>(t: TestContext, channel: Channel<unknown, T>): Watch<T> {
 /** Starts a server, casts `message` to it and waits for it to exit. */
 async function endBy(self: Self, message: unknown, thread?: number): Promise<{ pid: Pid; reason: unknown }> {
   const options = { self, ...(thread === undefined ? {} : { thread }) };
-  const pid = await Seen.start(undefined, options);
+  const pid = await Fragile.start(undefined, options);
   const monitor = self.monitor(pid);
   GenServer.cast(pid, message, { self });
   return { pid, reason: (await self.receive(isDown(monitor), { timeoutMs: 5000 })).reason };
@@ -66,7 +66,7 @@ for (const thread of [0, 1]) {
   test(`a crash on thread ${thread} is reported once, with reason, last message, state and stack`, (t) =>
     node.run(async (self) => {
       const crashes = watch(t, crashChannel);
-      const named = await Seen.start(undefined, { self, thread, name: 'seen' });
+      const named = await Fragile.start(undefined, { self, thread, name: 'fragile' });
       const monitor = self.monitor(named);
       GenServer.cast(named, 'inc', { self });
       GenServer.cast(named, 'throw', { self });
@@ -76,10 +76,10 @@ for (const thread of [0, 1]) {
       const [first, second, ...more] = await crashes.until(2);
       assert.deepEqual([more.length, String(second?.pid)], [0, String(last)]);
       const { pid, initialCall, registeredName, stack, server, reason } = first as CrashReport;
-      assert.deepEqual([String(pid), initialCall, first?.thread], [String(named), 'Seen', thread]);
-      assert.equal(registeredName, atom('seen'));
+      assert.deepEqual([String(pid), initialCall, first?.thread], [String(named), 'Fragile', thread]);
+      assert.equal(registeredName, atom('fragile'));
       assert.deepEqual(server, { lastMessage: tuple(atom('$gen_cast'), 'throw'), state: { count: 8 } });
-      assert.match(stack.join('\n'), /at Seen\.handleCast .*seen-server/);
+      assert.match(stack.join('\n'), /at Fragile\.handleCast .*fragile-server/);
       assert.match(String((reason as readonly unknown[])[0]), /TypeError: it broke/);
     }));
 }
@@ -90,8 +90,8 @@ test('an abnormal stop, a bad return value and a failed init are reported as cra
     for (const message of ['exit', 'because', 'nonsense', Exit.normal, Exit.shutdown, tuple(Exit.shutdown, 1)]) {
       await endBy(self, message);
     }
-    await assert.rejects(Seen.start('refused', { self }));
-    await assert.rejects(Seen.start('throw', { self }));
+    await assert.rejects(Fragile.start('refused', { self }));
+    await assert.rejects(Fragile.start('throw', { self }));
     await crashes.until(5);
     const reasons = crashes.reports.map(({ reason }) => (Array.isArray(reason) ? String(reason[0]) : reason));
     assert.deepEqual(reasons, ['gone', 'because', 'bad_return_value', 'refused', 'Error: no init']);
@@ -101,10 +101,10 @@ test('an abnormal stop, a bad return value and a failed init are reported as cra
 test("a kill, a linked exit, a parent's exit and an explicit exit of a plain process are not reported as crashes", (t) =>
   node.run(async (self) => {
     const crashes = watch(t, crashChannel);
-    const killed = await Seen.start(undefined, { self });
+    const killed = await Fragile.start(undefined, { self });
     self.exit(killed, Exit.kill);
     const parent = self.spawn(async (own) => {
-      await Seen.startLink(undefined, { self: own });
+      await Fragile.startLink(undefined, { self: own });
       own.exit('parent gone');
     });
     const linked = self.spawn((own) => own.receive());
@@ -144,7 +144,7 @@ for (const thread of [0, 1]) {
       assert.deepEqual([messages, messageQueueLen], [Array.from({ length: 10 }, (_, i) => i), 12]);
       assert.deepEqual([links.length, monitors.map(String)], [1, [String(self.pid)]]);
       assert.ok(monitoredBy.some((one) => one.equals(self.pid)));
-      assert.match(stack[0] ?? '', /at faulty .*seen-server/);
+      assert.match(stack[0] ?? '', /at faulty .*fragile-server/);
       const fields = {
         level: 'error',
         process: `faulty_one ${pid.toString()}`,
@@ -164,7 +164,7 @@ for (const thread of [0, 1]) {
 test('a crash report from a worker thread describes a state that cannot be sent', (t) =>
   node.run(async (self) => {
     const crashes = watch(t, crashChannel);
-    const pid = await Seen.start(undefined, { self, thread: 1 });
+    const pid = await Fragile.start(undefined, { self, thread: 1 });
     GenServer.cast(pid, 'function', { self });
     GenServer.cast(pid, 'exit', { self });
     const [report] = await crashes.until(1);
@@ -175,28 +175,28 @@ test('a supervisor reports child exits, start errors and exceeding its restart i
   node.run(async (self) => {
     const reports = watch(t, supervisorChannel);
     self.trapExit(true);
-    const children = [Seen.childSpec(undefined, { id: 'one' })];
-    const tree = await Supervisor.startLink({ intensity: 0, children }, { self, name: 'seen_tree' });
+    const children = [Fragile.childSpec(undefined, { id: 'one' })];
+    const tree = await Supervisor.startLink({ intensity: 0, children }, { self, name: 'fragile_tree' });
     const [child] = await Supervisor.whichChildren(tree, { self });
     const monitor = self.monitor(tree);
     self.exit(child?.pid as Pid, Exit.kill);
     await self.receive(isDown(monitor));
-    await assert.rejects(Supervisor.startLink({ children: [Seen.childSpec('refused', { id: 'two' })] }, { self }));
+    await assert.rejects(Supervisor.startLink({ children: [Fragile.childSpec('refused', { id: 'two' })] }, { self }));
     const seen = reports.reports.map(({ context, reason, child: { id } }) => [context, String(reason), id]);
     assert.deepEqual(seen, [
       ['child_terminated', 'killed', 'one'],
       ['shutdown', 'reached_max_restart_intensity', 'one'],
       ['start_error', 'refused', 'two'],
     ]);
-    assert.equal(reports.reports[0]?.registeredName, atom('seen_tree'));
+    assert.equal(reports.reports[0]?.registeredName, atom('fragile_tree'));
   }));
 
 test('a dynamic child that misses its shutdown timeout is reported, and at supervisor shutdown all such children share one report', (t) =>
   node.run(async (self) => {
     const reports = watch(t, supervisorChannel);
-    const deaf = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
+    const stubborn = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
     const willing = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false));
-    for (const start of [willing, deaf]) {
+    for (const start of [willing, stubborn]) {
       const children = [{ id: start.name, start, shutdown: 1 }];
       const tree = await Supervisor.startLink({ strategy: 'simpleOneForOne', children }, { self });
       const pids = [];
@@ -207,13 +207,13 @@ test('a dynamic child that misses its shutdown timeout is reported, and at super
     const seen = reports.reports.map(
       ({ context, reason, child: { id } }) => `${context} ${String(reason)} ${String(id)}`,
     );
-    assert.deepEqual(seen, ['shutdown_error killed deaf', 'shutdown_error killed deaf']);
+    assert.deepEqual(seen, ['shutdown_error killed stubborn', 'shutdown_error killed stubborn']);
   }));
 
 test('a traced server on a worker thread reports its requests and replies until tracing is turned off', (t) =>
   node.run(async (self) => {
     const reports = watch(t, traceChannel);
-    const pid = await Seen.start(undefined, { self, thread: 1 });
+    const pid = await Fragile.start(undefined, { self, thread: 1 });
     await trace(pid, true, { self });
     await GenServer.call(pid, 'hello' as never, { self });
     await trace(pid, false, { self });
@@ -236,7 +236,7 @@ test("the node's logger receives the reports of worker threads", () =>
       process: String(pid),
       lastMessage: 'cast "throw"',
       state: '{ count: 7 }',
-      stack: /^at Seen\.handleCast/,
+      stack: /^at Fragile\.handleCast/,
     };
     await until(() => log.has('process_crashed', fields), log.describe);
   }));
@@ -282,7 +282,7 @@ test('the default logger writes reports to stderr with a timestamp and level', a
     .replaceAll(/#Pid<[^>]*>/g, 'PID')
     .split('\n');
   assert.ok(
-    lines.some((line) => /^error process_crashed: .*seen PID.*TypeError: it broke$/.test(line)),
+    lines.some((line) => /^error process_crashed: .*fragile PID.*TypeError: it broke$/.test(line)),
     program.output(),
   );
   assert.ok(lines.includes('    state: { count: 7 }'), program.output());

@@ -19,7 +19,7 @@ import {
 import { freePort } from '../../kit/ports.ts';
 import { hasErlang, startErlang } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
-import { Seen, type SeenState } from '../seen-server.ts';
+import { Fragile, type FragileState } from '../fragile-server.ts';
 import { errorWith } from '../../kit/errors.ts';
 
 const node = await LocalNode.start({ threads: 1 });
@@ -30,13 +30,13 @@ const nested = (depth: number): unknown => (depth === 0 ? 0 : [nested(depth - 1)
 for (const thread of [0, 1]) {
   test(`getStatus, getState and replaceState work on a server on thread ${thread}`, () =>
     node.run(async (self) => {
-      const pid = await Seen.start(undefined, { self, thread });
+      const pid = await Fragile.start(undefined, { self, thread });
       const status = await getStatus(pid, { self });
       assert.deepEqual(
         [status.module, status.status, status.traced, status.state],
-        ['Seen', 'running', false, { count: 7 }],
+        ['Fragile', 'running', false, { count: 7 }],
       );
-      const made = await replaceState<SeenState>(pid, ({ count }) => ({ count: count * 10 }), { self });
+      const made = await replaceState<FragileState>(pid, ({ count }) => ({ count: count * 10 }), { self });
       assert.deepEqual([made, await getState(pid, { self })], [{ count: 70 }, { count: 70 }]);
     }));
 }
@@ -63,15 +63,15 @@ test('a supervisor describes values that cannot be sent, and restarts a child wh
   node.run(async (self) => {
     let starts = 0;
     const start = (own: Self) => (++starts === 2 ? assert.fail('not now') : Agent.startLink(() => 1, { self: own }));
-    const pid = await Supervisor.startLink({ intensity: 5, children: [{ id: Seen, start }] });
+    const pid = await Supervisor.startLink({ intensity: 5, children: [{ id: Fragile, start }] });
     const [child] = await Supervisor.whichChildren(pid);
-    assert.match(String(child?.id), /Seen/);
+    assert.match(String(child?.id), /Fragile/);
     self.exit(child?.pid as Pid, Exit.kill);
     await until(() => starts === 3);
     const failing = { id: 'url', start: () => ({ kind: 'error', reason: { at: new URL('http://here') } }) as const };
     await assert.rejects(Supervisor.startChild(pid, failing), /URL/);
     assert.throws(
-      () => Supervisor.checkChildSpecs([{ id: [Seen, 1], start }]),
+      () => Supervisor.checkChildSpecs([{ id: [Fragile, 1], start }]),
       errorWith('bad_child_spec', { field: 'id' }),
     );
     await Supervisor.stop(pid);
@@ -79,9 +79,9 @@ test('a supervisor describes values that cannot be sent, and restarts a child wh
 
 test('concurrent replaceState calls and casts lose no update', () =>
   node.run(async (self) => {
-    const pid = await Seen.start(undefined, { self, thread: 1 });
+    const pid = await Fragile.start(undefined, { self, thread: 1 });
     const changes = [...Array(20).keys()].map(() =>
-      node.run((own) => replaceState<SeenState>(pid, ({ count }) => ({ count: count + 1 }), { self: own })),
+      node.run((own) => replaceState<FragileState>(pid, ({ count }) => ({ count: count + 1 }), { self: own })),
     );
     for (let i = 0; i < 20; i++) GenServer.cast(pid, 'inc', { self });
     await Promise.all(changes);
@@ -90,7 +90,7 @@ test('concurrent replaceState calls and casts lose no update', () =>
 
 test('a suspended server reports its status and handles its queued messages after resume', () =>
   node.run(async (self) => {
-    const pid = await Seen.start(undefined, { self });
+    const pid = await Fragile.start(undefined, { self });
     await suspend(pid, { self });
     GenServer.cast(pid, 'inc', { self });
     assert.equal((await getStatus(pid, { self })).status, 'suspended');
@@ -111,8 +111,8 @@ test("Erlang's sys module can inspect, trace, suspend and resume a quorate serve
   } as const;
   const distributed = await LocalNode.start(options);
   t.after(() => distributed.stop());
-  await distributed.run((self) => Seen.start(undefined, { self, name: 'seen' }));
-  const run = `S = {seen, 'sy@127.0.0.1'},
+  await distributed.run((self) => Fragile.start(undefined, { self, name: 'fragile' }));
+  const run = `S = {fragile, 'sy@127.0.0.1'},
     io:format("state ~0p~n", [sys:get_state(S)]),
     {status, _, {module, M}, [_, Running, _, _, Misc]} = sys:get_status(S),
     io:format("status ~p ~p ~0p~n", [M, Running, lists:last(Misc)]),
@@ -122,7 +122,7 @@ test("Erlang's sys module can inspect, trace, suspend and resume a quorate serve
   const erlang = startErlang(t, { name: 'ey@127.0.0.1', cookie: 'sys-test', epmdPort, run });
   for (const line of [
     /^state #\{<<"count">> => 7\}$/m,
-    /^status 'Seen' running \{data,\[\{.*<<"count">>/m,
+    /^status 'Fragile' running \{data,\[\{.*<<"count">>/m,
     /^trace ok$/m,
     /^suspend ok$/m,
     /^resume ok$/m,

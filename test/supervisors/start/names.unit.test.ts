@@ -153,15 +153,15 @@ test('a cast to a via name arrives after an earlier request', () =>
 
 test('a request to a via name leaves no helper process after it times out or its sender exits', () =>
   node.run(async (self) => {
-    const name = { via: createRegistry(true), name: 'deaf' };
-    const deaf = self.spawn((own) => own.receive(() => false));
-    name.via.held.set('deaf', deaf);
+    const name = { via: createRegistry(true), name: 'unresponsive' };
+    const unresponsive = self.spawn((own) => own.receive(() => false));
+    name.via.held.set('unresponsive', unresponsive);
     const count = (): number => [...innerOf(self).scheduler.processes()].length;
     const before = count();
     assert.equal(await Counter.receiveResponse(Counter.sendRequest(name, 'get'), { timeoutMs: 0 }), undefined);
     self.spawn(() => void Counter.sendRequest(name, 'get'));
     await until(
-      async () => (await self.processInfo(deaf))?.messageQueueLen === 2 && count() <= before,
+      async () => (await self.processInfo(unresponsive))?.messageQueueLen === 2 && count() <= before,
       'both requests to arrive and their helper processes to exit',
     );
   }));

@@ -9,29 +9,29 @@ import {
   type InitResult,
 } from '../../supervisors/index.ts';
 
-export interface SeenState {
+export interface FragileState {
   readonly count: number;
 }
 
-export class Seen extends GenServer<SeenState, never, unknown, unknown, string | undefined> {
+export class Fragile extends GenServer<FragileState, never, unknown, unknown, string | undefined> {
   static readonly module: string = import.meta.url;
 
-  override init(how: string | undefined): InitResult<SeenState> {
+  override init(how: string | undefined): InitResult<FragileState> {
     if (how === 'throw') throw new Error('no init');
     if (how !== undefined) return Next.fail(how);
     return Next.ok({ count: 7 });
   }
 
-  override handleCall(request: unknown, _from: From, state: SeenState): CallResult<SeenState, never> {
-    return Next.reply(request, { count: state.count + 1 }) as unknown as CallResult<SeenState, never>;
+  override handleCall(request: unknown, _from: From, state: FragileState): CallResult<FragileState, never> {
+    return Next.reply(request, { count: state.count + 1 }) as unknown as CallResult<FragileState, never>;
   }
 
-  override handleCast(message: unknown, state: SeenState): CastResult<SeenState> {
+  override handleCast(message: unknown, state: FragileState): CastResult<FragileState> {
     if (message === 'inc') return Next.noreply({ count: state.count + 1 });
     if (message === 'throw') throw new TypeError('it broke');
     if (message === 'exit') exit('gone');
-    if (message === 'nonsense') return 42 as unknown as CastResult<SeenState>;
-    if (message === 'function') return Next.noreply({ count: 1, fn: () => 1 } as SeenState);
+    if (message === 'nonsense') return 42 as unknown as CastResult<FragileState>;
+    if (message === 'function') return Next.noreply({ count: 1, fn: () => 1 } as FragileState);
     return Next.stop(message, state);
   }
 }
