@@ -42,7 +42,8 @@ function expandFunctionMembers(context, variable) {
   const members = type.getProperties().map((member) => [functionOf(checker.getTypeOfSymbol(member)), member]);
   if (members.every(([target]) => target === null)) return;
 
-  variable.traverse((child) => project.removeReflection(child));
+  for (const { declaration } of variable.type.types ?? [variable.type])
+    if (declaration !== undefined) project.removeReflection(declaration);
   const literal = new DeclarationReflection('__type', ReflectionKind.TypeLiteral, variable);
   context.registerReflection(literal, undefined);
   variable.type = new ReflectionType(literal);
