@@ -1,7 +1,7 @@
 /**
- * Holds a history against what the store promises. Three plain checks, which tell in words what went wrong - a value
- * that nobody may have written, a change that was applied twice, an acknowledged change that is gone - and
- * linearizability of every key, which is the promise itself and includes them.
+ * Checks a history against the guarantees of the store. Linearizability of every key is the actual guarantee. Three
+ * simpler checks are implied by it, but give clearer reports: a value that was never written, a change that was applied
+ * twice, and an acknowledged change that was lost.
  */
 import { isRead, type Operation } from './history.ts';
 import { findUnexplained } from '../kit/linearize.ts';
@@ -10,14 +10,14 @@ import { casModel, kindOf, listModel, longestList, withErases, writeOnceModel, t
 
 export interface Violation {
   readonly key: string;
-  readonly what: 'written by nobody' | 'applied twice' | 'lost' | 'not linearizable';
+  readonly what: 'never written' | 'applied twice' | 'lost' | 'not linearizable';
   readonly about: string;
 }
 
-/** How many operations around the one that cannot be explained are shown. */
+/** The number of completed and of open operations that the report of a violation shows. */
 const SHOWN_BEFORE = 12;
 
-/** All violations, the plain ones first. */
+/** Returns all violations, with those of the simpler checks first. */
 export function checkHistory(operations: readonly Operation[]): Violation[] {
   const byKey = new Map<string, Operation[]>();
   for (const operation of operations) {
@@ -54,7 +54,10 @@ function search<State>(
   return findUnexplained(events, model);
 }
 
-/** Every value that was seen is that of an operation on this key that may have taken effect, and had been called. */
+/**
+ * Checks that every observed value was written by an operation on this key that had already been called and may have
+ * taken effect.
+ */
 function checkWriters(key: string, history: readonly Operation[]): Violation[] {
   const calledAt = new Map(history.filter(({ action }) => !isRead(action)).map((o) => [o.id, o.calledAt]));
   for (const operation of history) {
@@ -63,9 +66,9 @@ function checkWriters(key: string, history: readonly Operation[]): Violation[] {
       if (at !== undefined && at <= operation.answeredAt) continue;
       const why =
         at === undefined
-          ? 'no operation on this key wrote that, or it was said to be without effect'
-          : 'that was called later';
-      return [{ key, what: 'written by nobody', about: `${describeOperation(operation)} shows ${id}: ${why}` }];
+          ? 'no operation on this key wrote the value, or its write was reported as not applied'
+          : 'its write was called later';
+      return [{ key, what: 'never written', about: `${describeOperation(operation)} shows ${id}: ${why}` }];
     }
   }
   return [];
@@ -99,8 +102,8 @@ function checkOnce(key: string, history: readonly Operation[]): Violation[] {
 }
 
 /**
- * What was acknowledged as appended is in the longest list that anybody saw later; no version of a compare-and-set
- * register was given twice.
+ * Checks that every acknowledged append is in the longest observed list, and that no version of a compare-and-set
+ * register was acknowledged twice.
  */
 function checkKept(key: string, history: readonly Operation[]): Violation[] {
   const writerOf = new Map<number, Operation>();
@@ -117,7 +120,7 @@ function checkKept(key: string, history: readonly Operation[]): Violation[] {
     const other = writerOf.get(result.ver);
     writerOf.set(result.ver, operation);
     if (other === undefined) continue;
-    const about = `${describeOperation(other)} and ${describeOperation(operation)} were both acknowledged, one of them is gone`;
+    const about = `${describeOperation(other)} and ${describeOperation(operation)} were both acknowledged with the same version`;
     return [{ key, what: 'lost', about }];
   }
   return [];
@@ -132,7 +135,7 @@ function describe({ operation, states }: Unexplained<unknown, Event>, history: r
   const held = states.slice(0, 4).map((state) => JSON.stringify(state));
   return [
     `no order of ${history.length} operations explains ${'id' in operation ? describeOperation(operation) : operation.erases};`,
-    `before it the register held ${held.join(' or ')}; answered last:`,
+    `before it the register held ${held.join(' or ')}; most recently answered:`,
     ...before.map((o) => `    ${describeOperation(o)}`),
     '  still open:',
     ...open.slice(0, SHOWN_BEFORE).map((o) => `    ${describeOperation(o)}`),

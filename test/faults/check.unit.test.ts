@@ -1,3 +1,4 @@
+/** The history checker accepts correct registers and detects faulty ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory, type Violation } from './check.ts';
@@ -22,7 +23,7 @@ test('thousands of operations on one key, many of them without an answer, are ch
   assert.ok(performance.now() - started < 20_000);
 });
 
-/** The kinds of violation that some seed shows. */
+/** Returns the kinds of violation that are found with at least one seed. */
 function caught(options: SyntheticOptions): ReadonlySet<Violation['what']> {
   const found = new Set<Violation['what']>();
   for (let seed = 1; seed <= SEEDS; seed++)
@@ -38,7 +39,7 @@ for (const [fault, kind, expected] of [
   ['stale', 'cas', ['not linearizable']],
   ['stale', 'bound', ['not linearizable']],
 ] as const) {
-  test(`a register is caught that does wrong: ${fault}, ${kind}`, () => {
+  test(`a faulty register is detected: ${fault}, ${kind}`, () => {
     const found = caught({ ...SMALL, kind, fault });
     for (const what of expected) assert.ok(found.has(what), `${what} is not among ${[...found].join(', ')}`);
   });
@@ -59,7 +60,7 @@ const put = { kind: 'put' } as const;
 const putBound = { kind: 'putBound' } as const;
 const get = { kind: 'get' } as const;
 
-test('a write-once key that goes back to nothing is not linearizable, a bound one is', () => {
+test('a write-once key that disappears is not linearizable, unless it is ephemeral', () => {
   const history = (action: Action, key: string): Operation[] => [
     operation('a', action, 1, 2, { value: 'a' }, key),
     operation('r', get, 3, 4, { value: null }, key),
@@ -89,16 +90,16 @@ test('a put without an answer may take effect long after its call, but not befor
   assert.deepEqual(checkHistory([unknown, operation('none', get, 6, 7, { value: null }), sees(100)]), []);
   assert.deepEqual(
     checkHistory([unknown, sees(2)]).map(({ what }) => what),
-    ['written by nobody', 'not linearizable'],
+    ['never written', 'not linearizable'],
   );
 });
 
-test('a value that was said to be without effect, and is seen, is caught', () => {
+test('a read of a value whose write was reported as not applied is detected', () => {
   const [violation] = checkHistory([operation('r', get, 1, 2, { value: 'refused' })]);
-  assert.equal(violation?.what, 'written by nobody');
+  assert.equal(violation?.what, 'never written');
 });
 
-test('two keys are two registers', () => {
+test('different keys are checked as independent registers', () => {
   const history = [operation('a', put, 1, 2, { value: 'a' }, 'o1'), operation('r', get, 3, 4, { value: null }, 'o2')];
   assert.deepEqual(checkHistory(history), []);
 });

@@ -1,7 +1,7 @@
 /**
- * The load of one node: clients that work on few keys, which those of all nodes want at once, and write down what they
- * do. Write-once keys are new every while, so that there is always one to fight for, and old ones are read now and
- * then; bound keys go with a process of the client.
+ * The workload of one node. Its clients compete with those of all other nodes for a few keys, and record their
+ * operations in a history. Write-once keys change periodically so that there is always an unwritten key to compete for,
+ * and old keys are read occasionally. Ephemeral keys are bound to a process of the client.
  */
 import { kv, PaxosKV, StoreError, type GetResult } from '../../kv/index.ts';
 import type { LocalNode } from '../../runtime/index.ts';
@@ -10,30 +10,27 @@ import { Random } from '../../kv/tools/testing/random.ts';
 import { kindOf } from './registers.ts';
 import { now, type Action, type Ending, type HistoryWriter, type Result } from './history.ts';
 
-/**
- * How a client lies, to show that lies are found out. Not of the store: of the program that is between it and the
- * history.
- */
+/** A negative control: a way in which the client, not the store, falsifies its history. The checker must detect it. */
 export type Cheat = 'none' | 'stale-reads' | 'lost-writes' | 'double-appends';
 
 export interface LoadOptions {
   readonly seed: number;
   readonly clients: number;
-  /** Unique among all processes of the run: what operations of this one are called. */
+  /** The prefix of the operation IDs. It is unique among all OS processes of the run. */
   readonly prefix: string;
   readonly pauseMs: number;
   readonly timeoutMs: number;
   readonly cheat: Cheat;
 }
 
-/** So long everybody works on the same write-once keys. */
+/** All clients use the same write-once keys for this long. */
 const ONCE_WINDOW_NS = 700e6;
 const ONCE_KEYS = 3;
 const BOUND_KEYS = 2;
 const CAS_KEYS = 2;
-/** Lists begin anew more seldom than write-once keys; they grow meanwhile. */
+/** All clients append to the same list for this long. */
 const LIST_WINDOW_NS = 2_000e6;
-/** How many windows back old keys are still read. */
+/** The number of past windows whose write-once keys are still read. */
 const OLD_WINDOWS = 30;
 const CHEAT_CHANCE = 0.2;
 
@@ -58,13 +55,13 @@ export class Load {
     }
   }
 
-  /** Resolves when all clients have finished what they were doing. */
+  /** Resolves when all clients have finished their current operations. */
   async halt(): Promise<void> {
     this.#halting = true;
     await Promise.all(this.#clients);
   }
 
-  /** Reads a key until there is an answer. */
+  /** Reads a key, and retries until a read succeeds. */
   async readFinally(key: string): Promise<void> {
     for (let attempt = 0; attempt < 20; attempt++) {
       const kind = kindOf(key);
@@ -75,7 +72,7 @@ export class Load {
           : this.#get(key));
       if (result !== null) return;
     }
-    throw new Error(`no answer for ${key} although nothing is broken any more`);
+    throw new Error(`cannot read ${key} although all faults are repaired`);
   }
 
   async #work(random: Random): Promise<void> {
@@ -111,7 +108,7 @@ export class Load {
     const { result } = await this.#casRead(key);
     if (result === null || !('ver' in result)) return;
     let { ver } = result;
-    // goes on from what it wrote itself, which is the short way in the protocol
+    // Consecutive writes by one client exercise the fast path of the protocol.
     for (let writes = 1 + random.below(3); writes > 0; writes--) {
       const written = await this.#casWrite(key, ver);
       if (written === null) return;
@@ -146,7 +143,7 @@ export class Load {
     }));
   }
 
-  /** The version that it wrote, or null when it did not or that is not known. */
+  /** Returns the version that was written, or null if the write failed or its outcome is unknown. */
   async #casWrite(key: string, ver: number): Promise<number | null> {
     const { timeoutMs } = this.#options;
     const { result } = await this.#record(key, { kind: 'casWrite', ver }, async (id) => {

@@ -1,4 +1,6 @@
-/** The nodes of a run, each an OS process with clients in it. `end` removes all processes, files and links. */
+/**
+ * The nodes of a run. Each node is an OS process that also runs clients. `end` removes all processes, files and links.
+ */
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,9 +31,9 @@ interface Member {
   program: NodeProgram<Command> | null;
   starts: number;
   isPaused: boolean;
-  /** It belongs to the cluster; one more is kept for when that grows. */
+  /** Whether the node belongs to the cluster. The spare node does so only while the cluster has grown. */
   isPart: boolean;
-  /** It is being started, or is meant to end. */
+  /** Whether the node is starting or is being stopped, so that its exit is expected. */
   isBusy: boolean;
 }
 
@@ -40,10 +42,10 @@ export class FaultCluster {
   readonly #settings: ClusterSettings;
   readonly #network: Network;
   readonly #members: readonly Member[];
-  /** Nodes that ended without being told to. */
+  /** A description of each node that exited unexpectedly. */
   readonly crashes: string[] = [];
   readonly notes: string[] = [];
-  /** From when it begins to grow until it has shrunk again. */
+  /** True from the start of `grow` to the end of `shrink`. */
   isResizing = false;
 
   private constructor(folder: string, network: Network, settings: ClusterSettings) {
@@ -65,12 +67,12 @@ export class FaultCluster {
     return new FaultCluster(await mkdtemp(join(tmpdir(), 'quorate-faults-')), network, settings);
   }
 
-  /** The numbers of all nodes that there may be. */
+  /** Returns the numbers of all nodes, including the spare node. */
   static numbersOf(nodes: number): number[] {
     return Array.from({ length: nodes + 1 }, (_, index) => index + 1);
   }
 
-  /** Those that have started, are not meant to end, and are not paused. */
+  /** The numbers of the nodes that have started and are neither stopping nor paused. */
   get running(): number[] {
     return this.#members
       .filter(({ program, isPaused, isBusy }) => program !== null && !isPaused && !isBusy)
@@ -81,7 +83,7 @@ export class FaultCluster {
     return this.#parts.map(({ number }) => number);
   }
 
-  /** The one that comes when the cluster grows. */
+  /** The number of the node that joins when the cluster grows. */
   get spare(): number {
     return this.#settings.nodes + 1;
   }
@@ -108,7 +110,7 @@ export class FaultCluster {
     this.#network.moved(number, await this.#started(member.name, program));
   }
 
-  /** Clients of the node begin; from then on it may be broken. */
+  /** Starts the clients of the node. From then on, faults may target the node. */
   async load(number: number): Promise<void> {
     await this.#program(number).ask('load');
     this.#member(number).isBusy = false;
@@ -139,7 +141,7 @@ export class FaultCluster {
     this.#program(number).signal('SIGCONT');
   }
 
-  /** Why the node does not work with all the others yet, or null. */
+  /** Returns why the node is not yet healthy and connected to all other nodes, or null if it is. */
   async #problemOf({ name, program }: Member): Promise<string | null> {
     if (program === null) return `${name} is not running`;
     const [status, isUp] = (await Promise.all([program.ask('status'), program.ask('isUp')])) as [
@@ -151,7 +153,7 @@ export class FaultCluster {
     return `${name}: up ${isUp}, connected ${connected}, waits: ${waits.join('; ')}`;
   }
 
-  /** Adds a vote, and starts the node that takes it. */
+  /** Increases the cluster size by one and starts the spare node. */
   async grow(): Promise<void> {
     const member = this.#member(this.spare);
     this.isResizing = true;
@@ -161,7 +163,7 @@ export class FaultCluster {
     await this.load(member.number);
   }
 
-  /** Stops the added node, and removes its vote. */
+  /** Stops the spare node and decreases the cluster size by one. */
   async shrink(): Promise<void> {
     const member = this.#member(this.spare);
     await this.stop(member.number);
@@ -170,7 +172,7 @@ export class FaultCluster {
     this.isResizing = false;
   }
 
-  /** The port where it listens. Rejects when that takes too long. */
+  /** Resolves to the port of the node once it has started. Rejects on timeout. */
   async #started(name: string, program: NodeProgram<Command>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_resolve, reject) => {
@@ -184,7 +186,7 @@ export class FaultCluster {
     }
   }
 
-  /** Asks one node after the other, for any of them may be paused, cut off or away. */
+  /** Tries the nodes in turn, because any of them may be paused, partitioned or down. */
   async #resize(size: number): Promise<void> {
     const deadline = performance.now() + RESIZE_TIMEOUT_MS;
     for (let attempt = 0; ; attempt++) {
@@ -192,7 +194,7 @@ export class FaultCluster {
       const number = running[attempt % Math.max(1, running.length)];
       const asked =
         number === undefined
-          ? Promise.reject(new Error('no node runs'))
+          ? Promise.reject(new Error('no node is running'))
           : this.#program(number).ask('resize', size, RESIZE_TRY_MS);
       const failed = await asked.then(
         () => null,
@@ -204,7 +206,7 @@ export class FaultCluster {
     }
   }
 
-  /** All nodes run and wait for nothing. Rejects, saying what is awaited. */
+  /** Resolves when all nodes are healthy. Rejects on timeout with the remaining problems. */
   async settle(timeoutMs: number): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
@@ -215,28 +217,28 @@ export class FaultCluster {
     }
   }
 
-  /** Resolves when the node votes and all others do. Rejects, saying what is awaited. */
+  /** Resolves when `ready()` resolves on the node. Rejects on timeout with the remaining conditions. */
   async ready(number: number, timeoutMs: number): Promise<void> {
     await this.#program(number).ask('ready', timeoutMs);
   }
 
-  /** Puts so many keys that stay, from one node. */
+  /** Puts `keys` permanent keys through the first node. */
   async fill(keys: number): Promise<void> {
     await this.#program(this.numbers[0] as number).ask('fill', keys);
   }
 
-  /** How many of these keys the node does not find. */
+  /** Returns how many of the keys from `fill` the node does not find. */
   async missing(number: number, keys: number): Promise<number> {
     const found = (await this.#program(number).ask('missing', keys)) as { readonly missing: number };
     return found.missing;
   }
 
-  /** Clients finish what they do. */
+  /** Stops all clients after their current operations. */
   async halt(): Promise<void> {
     await Promise.all(this.running.map((number) => this.#program(number).ask('halt')));
   }
 
-  /** Every node reads all of these keys. */
+  /** Reads all of the keys on every running node. */
   async readAll(keys: readonly string[]): Promise<void> {
     await Promise.all(this.running.map((number) => this.#program(number).ask('read', keys)));
   }
@@ -259,7 +261,7 @@ export class FaultCluster {
     for (const line of program.stderr.split('\n'))
       if (line.includes('DATA LOST')) this.notes.push(`${member.name}: ${line}`);
     if (!member.isBusy)
-      this.crashes.push(`${member.name} ended by itself (${program.exit}): ${program.stderr.slice(-2000)}`);
+      this.crashes.push(`${member.name} exited unexpectedly (${program.exit}): ${program.stderr.slice(-2000)}`);
     if (member.program !== program) return;
     Object.assign(member, { program: null, isPaused: false });
     this.#network.moved(member.number, null);
@@ -277,7 +279,7 @@ export class FaultCluster {
 
   #program(number: number): NodeProgram<Command> {
     const { program, name } = this.#member(number);
-    if (program === null) throw new Error(`${name} does not run`);
+    if (program === null) throw new Error(`${name} is not running`);
     return program;
   }
 }

@@ -1,3 +1,4 @@
+/** The command line of `npm run faults`. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -18,7 +19,7 @@ test('--help shows every option and starts nothing', async (t) => {
   }
 });
 
-test('a wrong argument is refused in one line, with exit code 2', async (t) => {
+test('an invalid argument is rejected in one line, with exit code 2', async (t) => {
   const program = start(t, '--nodes', '2');
   assert.equal(await program.ended(), 2);
   assert.match(program.output(), /^.+ \(see --help\)\n$/);
@@ -31,10 +32,11 @@ for (const args of [
   ['--faults', 'link,netns'],
   ['--nodse', '3'],
 ]) {
-  test(`wrong arguments are refused: ${args.join(' ')}`, () => assert.throws(() => parseOptions(args, 1), UsageError));
+  test(`invalid arguments are rejected: ${args.join(' ')}`, () =>
+    assert.throws(() => parseOptions(args, 1), UsageError));
 }
 
-test('SIGTERM ends a run in order: what was seen is checked and reported, no node is left', async (t) => {
+test('SIGTERM ends a run gracefully, and the history so far is checked and reported', async (t) => {
   const program = start(t, '--minutes', '10', '--seed', '3', '--faults', 'stop', '--clients', '1', '--json');
   await program.printed(/SIGSTOP of \d/);
   program.kill('SIGTERM');

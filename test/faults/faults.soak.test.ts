@@ -1,3 +1,4 @@
+/** Short fault-injection runs on real OS processes, and negative controls for the checker. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { test } from 'node:test';
@@ -26,7 +27,7 @@ function summary({ operations, failures, longestGapMs: gapMs, faults }: RunRepor
   return JSON.stringify({ faults, operations, failures, gapMs });
 }
 
-test('one of three nodes killed under load: the others go on after a short gap, nothing acknowledged is lost', async (t) => {
+test('when one of three nodes is killed under load, the others continue after a short gap and lose nothing', async (t) => {
   const network = await ProxyNetwork.open(FaultCluster.numbersOf(3), new Random(1));
   const cluster = await FaultCluster.create(network, {
     nodes: 3,
@@ -62,7 +63,7 @@ test('one of three nodes killed under load: the others go on after a short gap, 
   }
 });
 
-test('nodes killed, stopped and paused, connections broken, slow and one-way under load: every history is linearizable', async (t) => {
+test('histories are linearizable with killed, restarted and paused nodes and with faulty connections', async (t) => {
   const lines: string[] = [];
   const report = await run({
     ...NO_FAULTS,
@@ -79,7 +80,7 @@ test('nodes killed, stopped and paused, connections broken, slow and one-way und
 });
 
 test(
-  'packets that vanish between network namespaces under load: every history is linearizable',
+  'histories are linearizable with packet loss between network namespaces',
   { skip: skipWithoutNamespaces() },
   async (t) => {
     const report = await run({
@@ -96,7 +97,7 @@ test(
 );
 
 for (const cheat of ['stale-reads', 'lost-writes', 'double-appends'] as const) {
-  test(`a client between store and history that cheats is found out: ${cheat}`, async () => {
+  test(`a client that falsifies its history is detected: ${cheat}`, async () => {
     const report = await run({ ...NO_FAULTS, durationMs: 1_000, cheat, progress: () => undefined });
     assert.ok(report.violations.some(({ what }) => what === 'not linearizable'));
     assert.deepEqual(report.troubles, []);

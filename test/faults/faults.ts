@@ -23,7 +23,7 @@ const DURATION_MS: Readonly<Record<FaultKind, readonly [number, number]>> = {
   netns: [200, 5_000],
 };
 
-/** A fault of a random kind, or null when none of that kind may be now. */
+/** Returns a fault of a random kind, or null if a fault of that kind is not possible at the moment. */
 export function drawFault(
   random: Random,
   kinds: readonly FaultKind[],
@@ -55,7 +55,7 @@ export function drawFault(
   }
 }
 
-/** From one to all of the nodes. Each count is equally likely. */
+/** Picks between one and all of the nodes. Each count is equally likely. */
 function someOf(random: Random, numbers: readonly number[]): number[] {
   const chosen = [...numbers];
   for (let spared = random.below(numbers.length); spared > 0; spared--) chosen.splice(random.below(chosen.length), 1);

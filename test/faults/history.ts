@@ -1,28 +1,28 @@
 /**
- * What clients did, as lines of a file that each of them writes itself, in the same instant: the line of a call is in
- * the hands of the system before the operation begins, so a client that is killed leaves nothing out. Times are of the
- * machine's monotonic clock, in nanoseconds, the same for all its processes.
+ * The operations of the clients, as one file of JSON lines per OS process. A call is written synchronously before its
+ * operation begins, so the history is complete even if the process is killed. Times are nanoseconds on the machine's
+ * monotonic clock, which all processes share.
  */
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 
-/** What an operation does. Values are the id of the operation that made them, so each is written once. */
+/** What an operation does. A written value is the ID of its operation, so all values are unique. */
 export type Action =
-  /** Write-once: the first value stays. */
+  /** Writes a write-once key. The first value wins. */
   | { readonly kind: 'put' }
-  /** The same, and the key goes with a process of the client, at any time from now on. */
+  /** Writes an ephemeral write-once key, which may be removed at any later time. */
   | { readonly kind: 'putBound' }
   | { readonly kind: 'get' }
-  /** A compare-and-set register. */
+  /** Reads a compare-and-set register. */
   | { readonly kind: 'casRead' }
   | { readonly kind: 'casWrite'; readonly ver: number }
-  /** A list: appends the id. */
+  /** Appends the operation's ID to a list. */
   | { readonly kind: 'append' }
   | { readonly kind: 'readList' };
 
 export type Result =
-  /** Of put, putBound, get: the id under the key, null when there is none. */
+  /** The result of `put`, `putBound` and `get`: the stored ID, or null if the key does not exist. */
   | { readonly value: string | null }
-  /** Of a compare-and-set register; `written`: by this operation. */
+  /** The state of a compare-and-set register. `written` is true if this operation wrote it. */
   | { readonly ver: number; readonly value: string | null; readonly written: boolean }
   | { readonly list: readonly string[] };
 
@@ -31,12 +31,12 @@ export interface Operation {
   readonly key: string;
   readonly action: Action;
   readonly calledAt: number;
-  /** Infinity: no answer, it may have taken effect or not. */
+  /** Infinity if there was no answer, in which case the operation may or may not have taken effect. */
   readonly answeredAt: number;
   readonly result: Result | null;
 }
 
-/** How an operation ended: with an answer, not known, surely without effect, surely done but with an unknown result. */
+/** How an operation ended: with a result, or with an error and the outcome that the error reported. */
 export type Ending =
   { readonly result: Result } | { readonly failed: 'unknown' | 'not-applied' | 'applied'; readonly code: string };
 
@@ -73,10 +73,10 @@ export class HistoryWriter {
 }
 
 export interface History {
-  /** Those that took effect or may have: what surely had no effect is not here, and must never be seen. */
+  /** The operations that took effect or may have. The others are omitted, so the checker rejects their values. */
   readonly operations: readonly Operation[];
   readonly counts: { readonly answered: number; readonly unknown: number; readonly refused: number };
-  /** How often operations failed with which code. */
+  /** The number of failed operations for each error code. */
   readonly failures: Readonly<Record<string, number>>;
 }
 

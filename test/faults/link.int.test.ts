@@ -1,3 +1,4 @@
+/** The TCP proxy that injects connection faults. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
@@ -10,7 +11,7 @@ interface Ends {
   readonly link: Link;
   readonly near: Socket;
   readonly far: Socket;
-  /** What has arrived. */
+  /** The chunks that each end has received. */
   readonly atFar: Buffer[];
   readonly atNear: Buffer[];
 }
@@ -43,7 +44,7 @@ function textOf(chunks: readonly Buffer[]): string {
   return Buffer.concat(chunks).toString();
 }
 
-test('an open link passes all bytes in order, both ways, and the end of the connection', async (t) => {
+test('an open link forwards all bytes in order in both directions, and forwards the end of the connection', async (t) => {
   const { near, far, atFar, atNear } = await connected(t);
   const text = Array.from({ length: 200_000 }, (_, i) => `${i} `).join('');
   near.write(text);
@@ -53,20 +54,20 @@ test('an open link passes all bytes in order, both ways, and the end of the conn
   await once(far, 'end');
 });
 
-test('a silent link holds what is sent, in its direction only, and delivers it when it opens', async (t) => {
+test('a silent link holds back the data in one direction, and delivers it when it opens', async (t) => {
   const { link, near, far, atFar, atNear } = await connected(t);
   near.write('before ');
-  await until(() => textOf(atFar) === 'before ', 'what was sent before');
+  await until(() => textOf(atFar) === 'before ', 'the data from before the silence');
   link.set({ kind: 'silent', towards: 'there' });
   near.write('meanwhile');
   far.write('answer');
-  await until(() => textOf(atNear) === 'answer', 'what comes back');
+  await until(() => textOf(atNear) === 'answer', 'the data in the opposite direction');
   assert.equal(textOf(atFar), 'before ');
   link.set({ kind: 'open' });
-  await until(() => textOf(atFar) === 'before meanwhile', 'what was held');
+  await until(() => textOf(atFar) === 'before meanwhile', 'the held data');
 });
 
-test('nobody is told of a silent link that the other side ended, until it opens', async (t) => {
+test('a silent link does not forward a reset until it opens', async (t) => {
   const { link, near, far } = await connected(t);
   link.set({ kind: 'silent', towards: 'both' });
   let isClosed = false;
@@ -75,13 +76,13 @@ test('nobody is told of a silent link that the other side ended, until it opens'
   await new Promise((resolve) => setTimeout(resolve, 50));
   assert.equal(isClosed, false);
   link.set({ kind: 'open' });
-  await until(() => isClosed, 'the end to be passed on');
+  await until(() => isClosed, 'the reset to be forwarded');
 });
 
-test('a cut link resets its connections and takes no new ones, until it opens', async (t) => {
+test('a cut link resets its connections and refuses new connections until it opens', async (t) => {
   const { link, near, far } = await connected(t);
   link.set({ kind: 'cut' });
-  await until(() => near.destroyed && far.destroyed, 'both ends to be told');
+  await until(() => near.destroyed && far.destroyed, 'both ends to be reset');
   const refused = connect(link.port, '127.0.0.1').on('error', () => undefined);
   await until(() => refused.destroyed, 'the new connection to be refused');
   link.set({ kind: 'open' });
@@ -90,7 +91,7 @@ test('a cut link resets its connections and takes no new ones, until it opens', 
   again.destroy();
 });
 
-test('a slow link delays, and keeps the order', async (t) => {
+test('a slow link delays data and keeps its order', async (t) => {
   const { link, near, atFar } = await connected(t);
   link.set({ kind: 'slow', delayMs: 60, jitterMs: 40 });
   const from = performance.now();
@@ -98,6 +99,6 @@ test('a slow link delays, and keeps the order', async (t) => {
     near.write(`${i} `);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
-  await until(() => textOf(atFar) === '0 1 2 3 4 ', 'all of it');
+  await until(() => textOf(atFar) === '0 1 2 3 4 ', 'all bytes');
   assert.ok(performance.now() - from >= 60);
 });

@@ -1,25 +1,25 @@
 /**
- * The way from one node to another, under the test's control: a TCP proxy. Nodes connect to the proxy's port, which
- * leads to where the other one listens now. Bytes are delayed or held, never changed or left out, and a cut may come in
- * the middle of a frame: that is what networks do below TCP.
+ * A TCP proxy from one node to another that injects faults. The proxy has a fixed port and forwards to the current port
+ * of the target node. Like a real network below TCP, it may delay bytes or cut the connection in the middle of a frame,
+ * but it never changes or skips bytes.
  */
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
 export type LinkMode =
   | { readonly kind: 'open' }
-  /** Connections are reset, after a part of what was under way; new ones too. */
+  /** Existing connections are reset after a part of the data in flight. New connections are reset at once. */
   | { readonly kind: 'cut' }
-  /** Nothing comes through, and nobody is told. What is sent meanwhile arrives when the link opens. */
+  /** No data passes, and neither end gets an error. The held data is delivered when the link opens. */
   | { readonly kind: 'silent'; readonly towards: 'there' | 'back' | 'both' }
   | { readonly kind: 'slow'; readonly delayMs: number; readonly jitterMs: number };
 
 const OPEN: LinkMode = { kind: 'open' };
-/** A sender that is far ahead is held back, as by a full window. */
+/** The sender is paused above this many held bytes, as it would be by a full TCP window. */
 const HELD_BYTES_MAX = 256 * 1024;
 
-/** A proxy for connections that one node makes to another; their bytes go both ways. */
+/** A proxy for the connections that one node opens to another node. */
 export class Link {
-  /** How many pieces of data have come from the side that connects. */
+  /** The number of chunks that have arrived from the connecting side. */
   chunksSent = 0;
   readonly #server: Server;
   readonly #connections = new Set<ProxiedConnection>();
@@ -43,7 +43,7 @@ export class Link {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** Where the other node listens now; null: nowhere. */
+  /** Sets the port of the target node. Null means that the node is down. */
   leadTo(port: number | null): void {
     this.#targetPort = port;
   }
@@ -89,7 +89,7 @@ class ProxiedConnection {
     this.#onEnd = onEnd;
     for (const socket of this.#sockets) {
       socket.setNoDelay(true);
-      // a reset is passed on at once, unless the link is silent: then nobody hears of it
+      // A reset is forwarded at once, unless the link is silent.
       socket.on('error', () => undefined).on('close', () => this.#closed());
     }
   }
@@ -116,7 +116,10 @@ class ProxiedConnection {
   }
 }
 
-/** While its `end` is under way a reset fails with EINVAL and leaves the handle open: the program would never end. */
+/**
+ * Resets a socket, or destroys it if its `end` is in flight. A reset would then fail with EINVAL and leave the handle
+ * open, which would keep the OS process alive.
+ */
 function reset(socket: Socket): void {
   if (socket.writableEnded && !socket.writableFinished) socket.destroy();
   else socket.resetAndDestroy();
@@ -127,7 +130,7 @@ interface HeldChunk {
   readonly dueAt: number;
 }
 
-/** The bytes of a connection in one direction, in order. */
+/** Forwards one direction of a connection, in order. */
 class Direction {
   readonly #from: Socket;
   readonly #to: Socket;
@@ -161,7 +164,7 @@ class Direction {
     this.#flush();
   }
 
-  /** Lets through a part of what it holds, as when a cable is pulled. */
+  /** Delivers a random part of the first held chunk and discards the rest, as when a cable is pulled. */
   breakOff(): void {
     this.#clearTimer();
     const [first] = this.#held;

@@ -1,6 +1,6 @@
 /**
- * The command `npm run faults`: see --help. SIGTERM and SIGINT end the faults; what was seen until then is still
- * checked.
+ * The command `npm run faults`. See `--help` for its options. SIGTERM and SIGINT end the fault injection early, and the
+ * history up to that point is still checked.
  */
 import { whyNoNamespaces } from './namespaces.ts';
 import { parseOptions, replayCommand, usage, UsageError, type FaultsOptions } from './options.ts';
@@ -15,12 +15,12 @@ function describe(report: RunReport, options: FaultsOptions): string {
   return [
     `${report.nodes} nodes, ${(report.elapsedMs / 1000).toFixed(0)} s, faults: ${list(faults)}`,
     `${operations.answered} operations answered, ${operations.unknown} unknown, ${operations.refused} refused (${list(failures)})`,
-    `${operations.keys} keys, at most ${operations.mostOnOneKey} operations on one; longest time without any answer ${report.longestGapMs} ms`,
-    `time without any answer, for each kind of fault, median and most: ${describeGaps(report)}`,
+    `${operations.keys} keys, at most ${operations.mostOnOneKey} operations per key; longest time without any answer ${report.longestGapMs} ms`,
+    `median and maximum time without any answer, by kind of fault: ${describeGaps(report)}`,
     ...violations.map(({ key, what, about }) => `VIOLATION of ${key}: ${what}: ${about}`),
-    ...troubles.map((trouble) => `TROUBLE: ${trouble}`),
+    ...troubles.map((trouble) => `PROBLEM: ${trouble}`),
     isGood(report) ? 'linearizable; nothing lost, nothing applied twice' : 'FAILED',
-    `again: ${replayCommand(options)}`,
+    `to repeat: ${replayCommand(options)}`,
   ].join('\n');
 }
 
@@ -41,7 +41,7 @@ async function main(): Promise<number> {
   }
   const obstacle = options.faults.includes('netns') ? whyNoNamespaces() : null;
   if (obstacle !== null)
-    throw new UsageError(`--faults netns: ${obstacle}; use link, which breaks connections by proxies`);
+    throw new UsageError(`--faults netns: ${obstacle}; use --faults link, which breaks connections with proxies`);
   const stopping = new AbortController();
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
   console.error(replayCommand(options));

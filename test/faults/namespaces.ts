@@ -1,8 +1,7 @@
 /**
- * A network of Linux network namespaces: each node in its own, with an interface on a bridge. What is broken here is
- * the network itself - packets vanish, and TCP is told nothing - where the proxies of proxies.ts only break
- * connections. Needs root and `ip`; slow and lossy interfaces need `tc` with netem too, and are not drawn where the
- * kernel has none.
+ * A network in which each node has its own Linux network namespace, with an interface on a bridge. Unlike the proxies
+ * of proxies.ts, it drops packets below TCP. It requires root and `ip`. Slow and lossy interfaces also require `tc`
+ * with netem, and are not used if the kernel lacks it.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -11,24 +10,24 @@ import { drawPart, type Breakage, type Network, type Place, type Route } from '.
 
 const execute = promisify(execFile);
 const PORT = 9_100;
-/** An address that nobody on the bridge has: packets to it are lost without a word. */
+/** A MAC address that no interface on the bridge has, so packets to it are dropped silently. */
 const NOBODY = '02:00:00:00:de:ad';
 
-/** Why there are no namespaces here, or null. */
+/** Returns why network namespaces are unavailable, or null if they are available. */
 export function whyNoNamespaces(): string | null {
-  if (process.platform !== 'linux') return 'network namespaces are there on Linux only';
+  if (process.platform !== 'linux') return 'network namespaces require Linux';
   const name = `qf-probe-${process.pid}`;
   const made = spawnSync('ip', ['netns', 'add', name], { encoding: 'utf8' });
-  if (made.error !== undefined) return 'there is no `ip` on the path (apt-get install iproute2)';
-  if (made.status !== 0) return `namespaces cannot be made here, which takes root: ${made.stderr.trim()}`;
+  if (made.error !== undefined) return '`ip` is not on the PATH (apt-get install iproute2)';
+  if (made.status !== 0) return `cannot create a network namespace (root is required): ${made.stderr.trim()}`;
   const veth = spawnSync('ip', ['-n', name, 'link', 'add', 'name', 'qa', 'type', 'veth', 'peer', 'name', 'qb'], {
     encoding: 'utf8',
   });
   spawnSync('ip', ['netns', 'del', name]);
-  return veth.status === 0 ? null : `interfaces cannot be made here: ${veth.stderr.trim()}`;
+  return veth.status === 0 ? null : `cannot create a network interface: ${veth.stderr.trim()}`;
 }
 
-/** For the `skip` option of a test. With CI=true it has to run, and fails where there are none. */
+/** Returns the `skip` option of a test. With CI=true the test is never skipped, so it fails without namespaces. */
 export function skipWithoutNamespaces(): string | false {
   return process.env['CI'] === 'true' ? false : (whyNoNamespaces() ?? false);
 }
@@ -66,7 +65,7 @@ export class NamespaceNetwork implements Network {
   }
 
   moved(): void {
-    // its address is always the same
+    // The address of a node in a namespace never changes.
   }
 
   draw(random: Random, numbers: readonly number[]): Breakage {
@@ -75,7 +74,7 @@ export class NamespaceNetwork implements Network {
     const victim = random.pick(part);
     switch (random.below(this.#hasNetem ? 4 : 3)) {
       case 0:
-        return this.#commands(`all packets of ${victim} vanish`, [
+        return this.#commands(`all packets of ${victim} are dropped`, [
           [this.#inHub('link', 'set', hubEnd(victim), 'down'), this.#inHub('link', 'set', hubEnd(victim), 'up')],
         ]);
       case 1:
@@ -85,7 +84,7 @@ export class NamespaceNetwork implements Network {
       default: {
         const [delayMs, loss] = [random.between(5, 150).toFixed(0), random.between(0, 20).toFixed(0)];
         const tc = (...args: string[]): string[] => ['netns', 'exec', this.#space(victim), 'tc', 'qdisc', ...args];
-        return this.#commands(`packets of ${victim} are late by ${delayMs} ms, ${loss} % are lost`, [
+        return this.#commands(`packets of ${victim} are delayed by ${delayMs} ms, ${loss} % are lost`, [
           [
             tc('replace', 'dev', 'e0', 'root', 'netem', 'delay', `${delayMs}ms`, '10ms', 'loss', `${loss}%`),
             tc('del', 'dev', 'e0', 'root'),
@@ -95,13 +94,16 @@ export class NamespaceNetwork implements Network {
     }
   }
 
-  /** Packets from these nodes to those vanish, and in the other direction, too, or not. */
+  /** Drops the packets from the nodes `from` to the nodes `to`, and optionally those in the opposite direction. */
   cut(from: readonly number[], to: readonly number[], ways: 'one way' | 'both ways'): Breakage {
     const commands = from.flatMap((a) =>
       to.flatMap((b) => (ways === 'one way' ? [this.#lose(a, b)] : [this.#lose(a, b), this.#lose(b, a)])),
     );
     const between = ways === 'one way' ? (['from', 'to'] as const) : (['between', 'and'] as const);
-    return this.#commands(`packets ${between[0]} ${from.join('+')} ${between[1]} ${to.join('+')} vanish`, commands);
+    return this.#commands(
+      `packets ${between[0]} ${from.join('+')} ${between[1]} ${to.join('+')} are dropped`,
+      commands,
+    );
   }
 
   async close(): Promise<void> {
@@ -149,7 +151,7 @@ export class NamespaceNetwork implements Network {
     if (this.#hasNetem) await ip(...probe, 'del', 'dev', 'lo', 'root');
   }
 
-  /** What makes packets from one to the other vanish, and what ends that. */
+  /** Returns the `ip` arguments that start and stop dropping the packets from one node to another. */
   #lose(from: number, to: number): [begin: string[], end: string[]] {
     const neighbour = ['-n', this.#space(from), 'neigh'];
     const where = [addressOf(to), 'dev', 'e0'];
@@ -166,7 +168,7 @@ export class NamespaceNetwork implements Network {
     return {
       text,
       begin: async () => void (await Promise.all(commands.map(([begin]) => ip(...begin)))),
-      // when two of them overlap the first end ends both
+      // If two faults overlap, the first to end repairs both, so the second command may fail.
       end: async () => void (await Promise.all(commands.map(([, end]) => ip(...end).catch(() => undefined)))),
     };
   }

@@ -1,5 +1,5 @@
 /**
- * How the nodes of a run reach each other, and how that is broken: through proxies (proxies.ts), or in network
+ * The interface of a network with injectable faults. It is implemented with proxies (proxies.ts) and with network
  * namespaces (namespaces.ts).
  */
 import type { Random } from '../../kv/tools/testing/random.ts';
@@ -9,16 +9,16 @@ export interface Route {
   readonly port: number;
 }
 
-/** What a node is started with. */
+/** The network settings and the command with which a node is started. */
 export interface Place {
   readonly listen: { readonly host: string; readonly port?: number };
-  /** By the number of the other node. */
+  /** The address of each other node, by node number. */
   readonly routes: ReadonlyMap<number, Route>;
   readonly execPath?: string;
   readonly execArgv?: readonly string[];
 }
 
-/** A way in which something is broken for a while. */
+/** A temporary fault. */
 export interface Breakage {
   readonly text: string;
   begin(): Promise<void>;
@@ -27,14 +27,14 @@ export interface Breakage {
 
 export interface Network {
   placeOf(number: number): Place;
-  /** The node listens there from now on; null: it has ended. */
+  /** Records the new port of a node. Null means that the node has exited. */
   moved(number: number, port: number | null): void;
-  /** Draws what is to be broken between these nodes. */
+  /** Picks a random fault between the given nodes. */
   draw(random: Random, numbers: readonly number[]): Breakage;
   close(): Promise<void>;
 }
 
-/** Draws a part of the nodes, at least one and not all. */
+/** Picks a random subset of the nodes that is neither empty nor complete. */
 export function drawPart(random: Random, numbers: readonly number[]): number[] {
   const rest = [...numbers];
   const count = 1 + random.below(numbers.length - 1);

@@ -1,6 +1,6 @@
 /**
- * A node under test as a program of its own, with clients in it. Started by `child_process.fork` with its options as
- * JSON; does what it is told over IPC, and ends with the program that started it.
+ * A node under test and its clients. The program is started by `child_process.fork` with its options as JSON, executes
+ * the commands that it receives over IPC, and exits with its parent.
  */
 import { join } from 'node:path';
 import { Cluster, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
@@ -15,7 +15,7 @@ export interface NodeOptions {
   /** Options that differ from the defaults. */
   readonly tuning: Pick<QuorateOptions, 'threads' | 'netTicktimeMs' | 'storage'>;
   readonly listen: { readonly host: string; readonly port?: number };
-  /** Where the other nodes are found from here. */
+  /** The address at which this node reaches each other node. */
   readonly routes: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
   readonly folder: string;
   readonly load: LoadOptions;
@@ -23,7 +23,7 @@ export interface NodeOptions {
 
 export type Command = 'load' | 'halt' | 'status' | 'isUp' | 'ready' | 'fill' | 'missing' | 'read' | 'resize' | 'stop';
 
-/** Keys that are put once and stay. */
+/** The prefix of the permanent keys that `fill` puts. */
 const MANY = 'many';
 
 const options = JSON.parse(process.argv[2] ?? '{}') as NodeOptions;
@@ -99,6 +99,6 @@ async function start(): Promise<number> {
 }
 
 process.on('disconnect', () => process.exit(0));
-// Control-C in a terminal goes to all processes; this one ends when it is told to.
+// Ctrl-C in a terminal signals the whole process group, but only the parent may stop this process.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
 answer(0, start());

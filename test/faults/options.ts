@@ -1,25 +1,25 @@
-/** The command line: one table, from which it is parsed and described. */
+/** The command line of `npm run faults`. One table drives both the parser and the help text. */
 import { parseArgs } from 'node:util';
 import { FAULT_KINDS, type FaultKind } from './faults.ts';
 
 const OPTIONS = {
-  minutes: { type: 'string', value: 'M', about: 'how long things are broken (default: 1; 0.5 is half a minute)' },
-  seed: { type: 'string', value: 'N', about: 'from which the faults follow (default: a new one)' },
-  nodes: { type: 'string', value: 'N', about: 'how many nodes, 3 to 5 (default: 3)' },
+  minutes: { type: 'string', value: 'M', about: 'how long to inject faults; may be a fraction (default: 1)' },
+  seed: { type: 'string', value: 'N', about: 'the seed that determines the faults (default: random)' },
+  nodes: { type: 'string', value: 'N', about: 'the number of nodes, 3 to 5 (default: 3)' },
   faults: {
     type: 'string',
     value: 'KINDS',
-    about: `separated by commas: ${FAULT_KINDS.join(', ')} (default: kill,restart,stop,resize,link)`,
+    about: `a comma-separated list of ${FAULT_KINDS.join(', ')} (default: kill,restart,stop,resize,link)`,
   },
-  clients: { type: 'string', value: 'N', about: 'how many clients each node has (default: 4)' },
-  keys: { type: 'string', value: 'N', about: 'keys that are put before and must all be there at the end (default: 0)' },
+  clients: { type: 'string', value: 'N', about: 'the number of clients per node (default: 4)' },
+  keys: { type: 'string', value: 'N', about: 'the number of keys to put first and verify at the end (default: 0)' },
   vary: {
     type: 'boolean',
     value: '',
     about: 'draw threads and netTicktimeMs from the seed (default: default options)',
   },
   json: { type: 'boolean', value: '', about: 'print the report as one JSON document' },
-  help: { type: 'boolean', value: '', about: 'print this' },
+  help: { type: 'boolean', value: '', about: 'print this help' },
 } as const;
 
 export interface FaultsOptions {
@@ -34,7 +34,7 @@ export interface FaultsOptions {
   readonly help: boolean;
 }
 
-/** A wrong command line; the message says what would be right. */
+/** An invalid command line. The message describes the valid values. */
 export class UsageError extends Error {}
 
 /** @throws UsageError */
@@ -57,11 +57,11 @@ function parseKinds(text: string): FaultKind[] {
   const kinds = text.split(',').map((word) => {
     const kind = FAULT_KINDS.find((known) => known === word);
     if (kind === undefined)
-      throw new UsageError(`--faults: there is no '${word}'; there are ${FAULT_KINDS.join(', ')}`);
+      throw new UsageError(`--faults: unknown kind '${word}'; the kinds are ${FAULT_KINDS.join(', ')}`);
     return kind;
   });
   if (kinds.includes('link') && kinds.includes('netns')) {
-    throw new UsageError('--faults: link and netns are two ways to break connections, give one of them');
+    throw new UsageError('--faults: link and netns cannot be used together');
   }
   return kinds;
 }
@@ -76,7 +76,6 @@ function parseValues(args: readonly string[]): ReturnType<typeof parseTable> {
 
 type Text = Exclude<keyof typeof OPTIONS, 'vary' | 'json' | 'help'>;
 
-// The return type is made of the table; only this file uses it.
 function parseTable(
   args: readonly string[],
 ): { [name in Text]?: string } & { vary?: boolean; json?: boolean; help?: boolean } {
@@ -93,7 +92,7 @@ function inRange(option: string, text: string, least: number, most: number): num
 
 function whole(option: string, text: string, least: number, most: number): number {
   const value = inRange(option, text, least, most);
-  if (!Number.isInteger(value)) throw new UsageError(`--${option} must be a whole number, not '${text}'`);
+  if (!Number.isInteger(value)) throw new UsageError(`--${option} must be an integer, not '${text}'`);
   return value;
 }
 
@@ -107,14 +106,14 @@ export function usage(): string {
     'nodes at once, SIGSTOP (stop), a node that joins and leaves (resize), broken, slow and one-way connections through proxies (link),',
     'and packet loss between network namespaces (netns, needs root). Then it repairs everything, and checks that the history of the',
     'clients is linearizable and that nothing was lost or applied twice.',
-    'The report goes to stdout, progress to stderr. Exit code 1 when a promise was broken.',
+    'The report goes to stdout, progress to stderr. The exit code is 1 if a guarantee was violated.',
     '',
     ...rows.map(([left, about]) => `  ${left.padEnd(width)}  ${about}`),
     '',
   ].join('\n');
 }
 
-/** The command that draws the same faults again. */
+/** Returns the command that injects the same faults again. */
 export function replayCommand({ minutes, seed, nodes, faults, clients, keys, vary }: FaultsOptions): string {
   const options = [
     `--minutes ${minutes}`,

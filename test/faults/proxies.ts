@@ -14,7 +14,7 @@ interface Way {
 export class ProxyNetwork implements Network {
   readonly #numbers: readonly number[];
   readonly #links: ReadonlyMap<string, Link>;
-  /** How often a way is broken at present: what is broken twice opens when both are over. */
+  /** The active faults of each direction. A link opens only when all of its faults have ended. */
   readonly #broken = new Map<string, LinkMode[]>();
 
   private constructor(numbers: readonly number[], links: ReadonlyMap<string, Link>) {
@@ -75,7 +75,7 @@ export class ProxyNetwork implements Network {
     }
   }
 
-  /** The same for every connection. */
+  /** Applies the mode to all connections. */
   everywhere(text: string, mode: LinkMode): Breakage {
     const ways = this.#numbers.flatMap((from) => this.#numbers.filter((to) => to !== from).map((to) => ({ from, to })));
     return this.#breakage(text, ways, () => mode);
@@ -104,7 +104,7 @@ export class ProxyNetwork implements Network {
     };
   }
 
-  /** Connections are cut again and again, with just enough time in between to come back. */
+  /** Cuts the connections repeatedly, with short intervals in which they can reconnect. */
   #flapping(text: string, ways: readonly Way[], random: Random): Breakage {
     const cut: LinkMode = { kind: 'cut' };
     let timer: NodeJS.Timeout | null = null;
@@ -145,7 +145,7 @@ export class ProxyNetwork implements Network {
 
   #link(way: Way): Link {
     const link = this.#links.get(nameOf(way));
-    if (link === undefined) throw new Error(`there is no way ${nameOf(way)}`);
+    if (link === undefined) throw new Error(`there is no link ${nameOf(way)}`);
     return link;
   }
 }

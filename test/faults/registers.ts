@@ -1,12 +1,12 @@
 /**
- * The sequential registers that histories are held against, one model for each kind of key. What nobody ever saw needs
- * no explanation: an operation without an answer is tried only where it makes a state that some answer shows, which
- * keeps the search small without losing anything.
+ * The sequential models against which histories are checked, one for each kind of key. An operation without an answer
+ * is applied only where it produces a state that some answer shows. This keeps the search small and loses nothing,
+ * because a state that was never observed needs no explanation.
  */
 import type { Operation } from './history.ts';
 import type { RegisterModel } from '../kit/linearize.ts';
 
-/** What is searched: an operation of the history, or the end of the life of a bound key, which happens by itself. */
+/** An event in the search: an operation of the history, or the automatic removal of an ephemeral key. */
 export type Event = Operation | ErasedEvent;
 
 export interface ErasedEvent {
@@ -19,17 +19,17 @@ export type KeyKind = 'once' | 'bound' | 'cas' | 'list';
 
 const KINDS: Readonly<Record<string, KeyKind>> = { o: 'once', b: 'bound', c: 'cas', l: 'list' };
 
-/** The kind of a key is its first letter. */
+/** The first letter of a key determines its kind. */
 export function kindOf(key: string): KeyKind {
   const kind = KINDS[key.charAt(0)];
-  if (kind === undefined) throw new Error(`key ${key} is of no kind`);
+  if (kind === undefined) throw new Error(`key ${key} has an unknown kind`);
   return kind;
 }
 
 /**
- * With the erases that may have been: the process may have ended at once, or a majority lost its node. Not before the
- * last call of an operation that still saw the value, since an erased one does not come back; and what nobody saw needs
- * no end.
+ * Adds a possible removal for each ephemeral value that was observed. The removal can happen at any time, because the
+ * owning process may exit or a majority may lose its node. It cannot precede the call of the last operation that saw
+ * the value, because a removed value never returns.
  */
 export function withErases(operations: readonly Operation[]): Event[] {
   const lastSeenAt = new Map<string | null, number>();
@@ -44,7 +44,7 @@ export function withErases(operations: readonly Operation[]): Event[] {
   return [...operations, ...erases];
 }
 
-/** For write-once keys, bound or not. The state is the id of the value, or null. */
+/** The model of permanent and ephemeral write-once keys. The state is the ID of the value, or null. */
 export function writeOnceModel(operations: readonly Operation[]): RegisterModel<string | null, Event> {
   const seen = seenIn(operations);
   return {
@@ -89,7 +89,7 @@ function seenIn(operations: readonly Operation[]): ReadonlySet<string | null> {
   return new Set(operations.flatMap(({ result }) => (result !== null && 'value' in result ? [result.value] : [])));
 }
 
-/** The state is the list of the ids that were appended. */
+/** The model of a list. The state is the IDs that were appended. */
 export function listModel(operations: readonly Operation[]): RegisterModel<readonly string[], Event> {
   const longest = longestList(operations);
   const isShown = (list: readonly string[]): boolean =>

@@ -1,4 +1,4 @@
-/** A member that restarts far away from the others: what it takes over needs many round trips. */
+/** A member restarts behind slow links, where its state transfer takes many round trips. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Random } from '../../kv/tools/testing/random.ts';
@@ -6,10 +6,10 @@ import { FaultCluster } from './cluster.ts';
 import { ProxyNetwork } from './proxies.ts';
 
 const KEYS = 15_000;
-/** For a machine that does much else. */
+/** Long enough for a busy machine. */
 const READY_MS = 300_000;
 
-test('over links of 20 ms a member that restarted gets 15,000 keys, votes again, and another may go', async () => {
+test('a member that restarts behind 20 ms links copies 15,000 keys and serves them after another member dies', async () => {
   const network = await ProxyNetwork.open(FaultCluster.numbersOf(3), new Random(1));
   const cluster = await FaultCluster.create(network, {
     nodes: 3,

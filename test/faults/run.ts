@@ -1,7 +1,7 @@
 /**
- * One run: a cluster under load, faults from a seed for a given time, then everything is mended, must become well
- * again, and what all clients saw is held against the promises. The faults follow from the seed; what the operating
- * system makes of them does not.
+ * One fault-injection run. A cluster under load suffers random faults for a given time. Then all faults are repaired,
+ * the cluster must recover, and the history of all clients is checked. The seed determines the faults, but not the
+ * scheduling of the operating system.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Random } from '../../kv/tools/testing/random.ts';
@@ -22,12 +22,12 @@ export interface RunOptions {
   readonly overtimeMs?: number;
   readonly faults: readonly FaultKind[];
   readonly clients: number;
-  /** So many are put before anything breaks, and looked for at the end. */
+  /** The number of keys that are put before the first fault and must still exist at the end. */
   readonly keys: number;
   readonly cheat: Cheat;
   /** Draws `threads` and `netTicktimeMs` from the seed instead of using their defaults. */
   readonly vary: boolean;
-  /** Ends the faults early; the rest of the run follows. */
+  /** Ends the fault injection early. The recovery and the checks still run. */
   readonly signal: AbortSignal;
   readonly progress: (line: string) => void;
 }
@@ -40,12 +40,13 @@ export interface RunReport {
   readonly operations: History['counts'] & { readonly keys: number; readonly mostOnOneKey: number };
   readonly failures: History['failures'];
   /**
-   * The longest time in which no client anywhere had an answer: in all, and while each kind of fault lasted, sorted.
+   * The longest time in which no client received an answer. `gapsMs` has the same measure for each fault, sorted and
+   * grouped by kind.
    */
   readonly longestGapMs: number;
   readonly gapsMs: Readonly<Partial<Record<FaultKind, readonly number[]>>>;
   readonly violations: readonly Violation[];
-  /** What else is wrong: a node that ended by itself, lost data, no progress after everything was mended. */
+  /** Problems other than violations: an unexpected exit, lost data, or a cluster that did not recover. */
   readonly troubles: readonly string[];
 }
 
@@ -53,7 +54,7 @@ const READY_MS = 120_000;
 const SETTLE_MS = 60_000;
 const AT_ONCE_MAX = 2;
 const GAP_MS: readonly [number, number] = [100, 1_500];
-/** The load goes on for so long after everything was mended. */
+/** The load continues for this long after the cluster has recovered. */
 const AFTERWARDS_MS = 1_000;
 
 export async function run(options: RunOptions): Promise<RunReport> {
@@ -111,7 +112,7 @@ class Run {
     this.#tell(`${this.#options.nodes} nodes are up and under load`);
     const loadedAt = now();
     await this.#breakThings();
-    this.#tell('everything is mended');
+    this.#tell('all faults are repaired');
     await this.#becomeWell();
     const haltedAt = now();
     await this.#readFinally();
@@ -136,13 +137,16 @@ class Run {
     await Promise.all(this.#active);
   }
 
-  /** The kinds that came least often so far; now and then all, for those may be impossible now. */
+  /**
+   * Returns the kinds that have occurred least often. Sometimes it returns all kinds, because those may be impossible
+   * at the moment.
+   */
   #seldomest(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const least = Math.min(...kinds.map((kind) => this.#counts[kind] ?? 0));
     return this.#random.chance(0.3) ? kinds : kinds.filter((kind) => (this.#counts[kind] ?? 0) === least);
   }
 
-  /** Begins it, waits, ends it: also when the run is over meanwhile. */
+  /** Begins a fault, waits, and ends it. The fault is also ended if the run finishes in the meantime. */
   async #carryOut(fault: Fault): Promise<void> {
     this.#counts[fault.kind] = (this.#counts[fault.kind] ?? 0) + 1;
     this.#tell(`${fault.text} for ${fault.durationMs.toFixed(0)} ms`);
@@ -151,14 +155,14 @@ class Run {
     await this.#pause(fault.durationMs, this.#ending.signal);
     await fault.end();
     this.#past.push({ kind: fault.kind, from, to: now() });
-    this.#tell(`over: ${fault.text}`);
+    this.#tell(`ended: ${fault.text}`);
   }
 
   async #becomeWell(): Promise<void> {
     try {
       const from = performance.now();
       await this.#cluster.settle(SETTLE_MS);
-      this.#tell(`all nodes are well after ${(performance.now() - from).toFixed(0)} ms`);
+      this.#tell(`all nodes are healthy after ${(performance.now() - from).toFixed(0)} ms`);
       await delay(AFTERWARDS_MS);
       await this.#cluster.halt();
     } catch (error) {
@@ -182,7 +186,7 @@ class Run {
     const { keys } = this.#options;
     for (const number of keys === 0 ? [] : this.#cluster.running) {
       const missing = await this.#cluster.missing(number, keys);
-      if (missing > 0) this.#troubles.push(`${missing} of ${keys} keys are lost, as node ${number} sees it`);
+      if (missing > 0) this.#troubles.push(`${missing} of ${keys} keys are missing on node ${number}`);
     }
   }
 
@@ -218,7 +222,7 @@ class Run {
   }
 }
 
-/** The longest stretch between two times without an answer to any of the operations. */
+/** Returns the longest interval between `from` and `to` in which no operation was answered. */
 export function longestGapMs(operations: readonly Operation[], from: number, to: number): number {
   const times = operations.map(({ answeredAt }) => answeredAt).filter((at) => at > from && at < to);
   const marks = [from, ...times.sort((a, b) => a - b), to];

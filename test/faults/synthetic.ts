@@ -1,13 +1,12 @@
 /**
- * Histories of a register that is correct by construction, or wrong in one chosen way: clients whose operations
- * overlap, each of which takes effect at a random instant between call and answer. To show that the checker passes what
- * is right and catches what is not.
+ * Generates histories for testing the checker. The register is either correct by construction or has one chosen defect.
+ * Operations overlap, and each takes effect at a random instant between its call and its answer.
  */
 import { Random } from '../../kv/tools/testing/random.ts';
 import { isRead, type Action, type Operation, type Result } from './history.ts';
 import type { KeyKind } from './registers.ts';
 
-/** What the register does wrong, now and then. */
+/** The defect that the register shows occasionally. */
 export type Fault = 'none' | 'lost' | 'twice' | 'stale';
 
 export interface SyntheticOptions {
@@ -15,7 +14,7 @@ export interface SyntheticOptions {
   readonly clients: number;
   readonly operations: number;
   readonly fault: Fault;
-  /** How many of the operations get no answer; half of these take effect. */
+  /** The fraction of operations that get no answer. Half of those take effect. */
   readonly unknown: number;
 }
 
@@ -74,11 +73,14 @@ function chooseAction(kind: SyntheticOptions['kind'], random: Random): Action {
   }
 }
 
-/** A register of any kind is the list of its writers; what it shows is the kind's. */
+/**
+ * Applies the operations. The state of every kind of register is the list of its writers, from which `show` derives the
+ * result.
+ */
 function carryOut(pending: readonly Pending[], random: Random, { kind, fault }: SyntheticOptions): Operation[] {
   const state: State = { list: [] };
   const former: (readonly string[])[] = [[]];
-  /** Of each client: the version that it saw last. */
+  /** The last version that each client saw. */
   const known = new Map<number, number>();
   const done: Operation[] = [];
   for (const operation of [...pending].sort((a, b) => a.effectAt - b.effectAt)) {

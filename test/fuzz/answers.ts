@@ -1,7 +1,6 @@
 /**
- * What a faulty member may answer: lists of keys, feeds of watches, pages of a state transfer. Each is refused as
- * `bad_frame`,
- * or all keys in it that have a value are found again under the term that is listed for them.
+ * Fuzz targets for the replies of a faulty member: key lists, watch feeds and pages of a state transfer. A reply must
+ * either be rejected as `bad_frame`, or each of its live keys must decode to a term that encodes to the same key.
  */
 import assert from 'node:assert/strict';
 import { learnedTerm, readLearned } from '../../kv/bucket/learner/feed-terms.ts';
@@ -23,11 +22,11 @@ type Held = readonly [Key, { readonly cell: Cell | null }];
 
 function assertNamable(key: Key): void {
   const term = decodeKey(key);
-  // members compile no patterns, and so take one that is none (SECURITY.md)
+  // Members do not compile regular expressions, so they accept invalid patterns (see SECURITY.md).
   if (!key.includes('\x06regexp')) assert.equal(canonicalKey(term, true), key);
 }
 
-/** `read` gives what it has taken; null or `bad_frame` when it refuses. */
+/** `read` returns the entries that it accepted. To reject the input, it returns null or throws `bad_frame`. */
 function answers(
   name: string,
   write: (entries: readonly KeyedEntry[]) => unknown,
@@ -38,7 +37,7 @@ function answers(
     weight: 1,
     make(random, { terms }) {
       const key = Buffer.from(random.pick(terms));
-      // after more changes hardly any is still a term
+      // Only one byte is changed, because a key with more changes is rarely still a valid term.
       key[random.below(key.length)] = random.below(256);
       const bytes = write([[key.toString('latin1'), CHOSEN]]) as Uint8Array;
       return random.chance(0.6) ? bytes : mutate(random, bytes, terms);

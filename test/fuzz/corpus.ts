@@ -1,7 +1,4 @@
-/**
- * Real input to start from: terms and frames as nodes send them, of every kind that the wire has, and terms of every
- * kind that can be sent.
- */
+/** The seed corpus of the fuzzer: valid terms, frames, handshake messages and EPMD messages of every kind. */
 import fc from 'fast-check';
 import { splitFragments } from '../../runtime/codec/fragments.ts';
 import { signalPayload, writeControl } from '../../runtime/codec/control.ts';
@@ -26,9 +23,9 @@ export const SELF: string = 'test@nohost';
 const CREATION = 7;
 
 export interface Corpus {
-  /** Encoded terms, without version byte. */
+  /** Encoded terms, without the version byte. */
   readonly terms: readonly Uint8Array[];
-  /** Frames of an established connection, with header. */
+  /** Frames of an established connection, with their distribution header. */
   readonly frames: readonly Uint8Array[];
   readonly handshakes: readonly Uint8Array[];
   readonly epmd: readonly Uint8Array[];
@@ -48,7 +45,7 @@ function termBytes(value: unknown): Uint8Array {
   return writer.copy();
 }
 
-/** One of each kind, between a process of the peer and one of ours. */
+/** Returns one signal of each kind between a process of the peer and a local process. */
 function signalsWith(value: unknown, i: number): Signal[] {
   const from = new Pid(nameAtom(PEER), 1 + i, 0, 9);
   const to = new Pid(nameAtom(SELF), 1 + (i % 4), 0, CREATION);

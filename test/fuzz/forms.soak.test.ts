@@ -1,4 +1,7 @@
-/** One term has many forms on the wire. Whichever of them is read can be copied and sent on, beside any other. */
+/**
+ * A term can have many encodings. Every encoding that is accepted can be copied and forwarded, also next to any other
+ * encoding in the same map.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as Tag from '../../runtime/codec/tags.ts';
@@ -38,7 +41,7 @@ function formsUpTo(levels: number): Form[] {
     : [...LEAVES, ...formsUpTo(levels - 1).flatMap((one) => AROUND.map((wrap) => wrap(one)))];
 }
 
-/** What it is after it was read, copied and written; null: it is refused. */
+/** Returns the encoding of the term after it was decoded, copied and encoded again, or null if it is rejected. */
 function sentOn(form: Form, keepFloats: boolean): string | null {
   let term: unknown;
   try {
@@ -48,19 +51,19 @@ function sentOn(form: Form, keepFloats: boolean): string | null {
     throw error;
   }
   const bytes = encodeTerm(copyTerm(term));
-  assert.deepEqual(bytes, encodeTerm(term), 'the copy is another term');
+  assert.deepEqual(bytes, encodeTerm(term), 'the copy differs from the original term');
   for (const next of [true, false]) decodeTerm(bytes, { keepFloats: next, isOwnNode: true });
   return bytes.join();
 }
 
 for (const keepFloats of [false, true]) {
-  test(`any two small forms as the keys of a map, keepFloats ${keepFloats}`, () => {
+  test(`a map with any two small encodings as keys is rejected or can be forwarded (keepFloats: ${keepFloats})`, () => {
     const forms = formsUpTo(1);
     const taken = forms.flatMap((one) => forms.filter((other) => sentOn(mapOf(one, other), keepFloats) !== null));
     assert.ok(taken.length > 0.9 * forms.length ** 2);
   });
 
-  test(`two forms that go on as the same term, as the keys of a map, keepFloats ${keepFloats}`, () => {
+  test(`a map whose keys are two encodings of one term is rejected or can be forwarded (keepFloats: ${keepFloats})`, () => {
     const firsts = new Map<string | null, Form>();
     for (const form of formsUpTo(3)) {
       const term = sentOn(form, keepFloats);
@@ -71,14 +74,14 @@ for (const keepFloats of [false, true]) {
   });
 }
 
-test('a fun whose module or function is called as a value of JavaScript goes on as it came', () => {
+test('a fun whose module or function is named like a JavaScript value is forwarded unchanged', () => {
   for (const name of [true, false, undefined, null].map(formOf)) {
     const fun = joined([Tag.EXPORT], name, name, formOf(0));
     assert.equal(sentOn(fun, false), joined([VERSION], fun).join());
   }
 });
 
-test('a float that no integer can be taken for stays a number beside a bigint', () => {
+test('a float outside the safe integer range stays a number in a map with a bigint key', () => {
   const map = new Map<unknown, number>([
     [0n, 1],
     [2 ** 53, 2],

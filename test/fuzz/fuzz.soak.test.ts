@@ -1,6 +1,6 @@
 /**
- * A short run of the fuzzer, and that it finds what is planted. The long run is `node dist/test/fuzz/main.js --runs
- * 1000000`.
+ * A short run of the fuzzer, and negative controls with planted bugs. For a long run, use
+ * `npm run fuzz -- --runs 1000000`.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -22,7 +22,7 @@ function run(targets: readonly Target[], runs: number, seed: number): Promise<Fu
   return fuzz({ runs, seed, targets, corpus: makeCorpus(seed), onTurn: () => nextTurn() });
 }
 
-test('mutated real input is accepted or refused, and nothing else happens', async (t) => {
+test('mutated input is either accepted or rejected cleanly', async (t) => {
   const { failure, counts } = await run(createTargets(), times(RUNS), 20);
   assert.equal(
     failure,
@@ -33,12 +33,12 @@ test('mutated real input is accepted or refused, and nothing else happens', asyn
     t.diagnostic(`${name}: ${runs} inputs, ${accepted} accepted`);
     assert.ok(
       accepted > runs / 100 && accepted < runs,
-      `${name} accepted ${accepted} of ${runs}: the inputs are not near the edge`,
+      `${name} accepted ${accepted} of ${runs}: the inputs must include both valid and invalid ones`,
     );
   }
 });
 
-test('changed messages of the store, and calls, end no server of a live node, and the store goes on working', async (t) => {
+test('mutated store messages and calls crash no server of a running node, and the store keeps working', async (t) => {
   const store = await startLiveStore();
   try {
     const corpus = makeCorpus(3);
@@ -56,7 +56,7 @@ test('changed messages of the store, and calls, end no server of a live node, an
   }
 });
 
-test('control: a store that does not check the shape of calls is ended by them', async (t) => {
+test('control: a store that does not validate calls is crashed by the fuzzer', async (t) => {
   const store = await startLiveStore();
   type Unchecked = { onCall(...args: unknown[]): unknown };
   t.mock.method(StoreServer.prototype, 'handleCall', function (this: Unchecked, ...args: unknown[]) {
@@ -70,7 +70,7 @@ test('control: a store that does not check the shape of calls is ended by them',
   }
 });
 
-test('control: a member that does not validate the entries of a page takes an invalid key', async () => {
+test('control: a member that does not validate the entries of a page accepts an invalid key', async () => {
   const unchecked = createPages((bytes) => {
     const reader = new FieldReader(bytes);
     readBallot(reader);
@@ -86,10 +86,10 @@ test('the same seed gives the same run', async () => {
 });
 
 for (const [label, planted] of [
-  ['an error that is no WireError', () => Reflect.apply(null as never, undefined, [])],
+  ['an error that is not a WireError', () => Reflect.apply(null as never, undefined, [])],
   ['an offset outside of the input', (input: Uint8Array) => assert.ok(input.length > 1e6)],
 ] as const) {
-  test(`the fuzzer finds ${label}, and says with which input`, async () => {
+  test(`the fuzzer finds ${label} and reports the input`, async () => {
     const [terms, ...others] = createTargets() as [Target, ...Target[]];
     const faulty: Target = {
       ...terms,
@@ -104,7 +104,7 @@ for (const [label, planted] of [
   });
 }
 
-test('the command says how it is used, and names what is wrong in its arguments', () => {
+test('the fuzz command prints its usage and names an invalid argument', () => {
   const main = new URL('./main.js', import.meta.url).pathname;
   const asked = (arg: string): ReturnType<typeof spawnSync> =>
     spawnSync(process.execPath, [main, arg], { encoding: 'utf8', timeout: 300_000 });

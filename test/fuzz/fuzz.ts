@@ -1,11 +1,9 @@
-/**
- * Runs inputs through targets. Everything follows from the seed: the same seed and number of runs give the same inputs.
- */
+/** Runs inputs through the fuzz targets. The same seed and number of runs always give the same inputs. */
 import { Random } from '../../kv/tools/testing/random.ts';
 import type { Corpus } from './corpus.ts';
 import type { Target } from './targets.ts';
 
-/** No input may take longer; the slowest real ones take a few milliseconds. */
+/** An input that takes longer is a failure. The slowest valid inputs take a few milliseconds. */
 export const INPUT_MS_MAX = 5_000;
 
 export interface FuzzOptions {
@@ -13,13 +11,13 @@ export interface FuzzOptions {
   readonly seed: number;
   readonly targets: readonly Target[];
   readonly corpus: Corpus;
-  /** Called now and then, between two inputs. */
+  /** Called between two inputs, once every `TURN_RUNS` inputs. */
   readonly onTurn?: (done: number) => Promise<void>;
 }
 
 export interface FuzzFailure {
   readonly target: string;
-  /** Which input it was. */
+  /** The index of the failing input. */
   readonly run: number;
   readonly input: Uint8Array;
   readonly error: unknown;
@@ -28,7 +26,7 @@ export interface FuzzFailure {
 export interface FuzzReport {
   readonly runs: number;
   readonly failure: FuzzFailure | null;
-  /** How many inputs each target had, and how many of them it accepted. */
+  /** The number of inputs that each target received and accepted. */
   readonly counts: ReadonlyMap<string, { readonly runs: number; readonly accepted: number }>;
   readonly slowestMs: number;
 }

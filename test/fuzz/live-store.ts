@@ -1,6 +1,6 @@
 /**
- * A node with a store that runs, and what another node may send to its servers: messages of the store and calls,
- * changed a little. None may end a process; the store goes on working, which is looked at now and then.
+ * A fuzz target that sends mutated store messages and calls to the servers of a running node, as a peer could. No
+ * process may crash, and a periodic check verifies that the store still works.
  */
 import assert from 'node:assert/strict';
 import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
@@ -35,9 +35,9 @@ const ATOMS_MAX = 5_000;
 
 export interface LiveStore {
   readonly target: Target;
-  /** Rejects when a process of the store has ended, or the store does not work. */
+  /** Rejects if a process of the store has exited or the store does not work. */
   check(): Promise<void>;
-  /** Sends to every server every message with each of its parts wrong in every way. */
+  /** Sends every corrupted variant of every sample message to every server. */
   sendAllSpoilt(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -47,7 +47,7 @@ export async function startLiveStore(): Promise<LiveStore> {
   const quorate = await cluster.start(1, { clusterSize: 1 });
   const { node } = quorate;
   await node.run(() => PaxosKV.waitForBucket(BUCKET));
-  // some of what it says is sent on only to nodes that are connected
+  // The peer is connected, because the store sends some of its messages only to connected nodes.
   const there = await cluster.stranger(PEER);
   assert.ok(await there.connect(node.name));
   const servers = [...node.scheduler.processes()].flatMap((process) => {
@@ -62,7 +62,7 @@ export async function startLiveStore(): Promise<LiveStore> {
     target: {
       name: 'the store of a live node',
       weight: 3,
-      // the first byte says to whom
+      // The first byte of an input selects the receiving server.
       make(random) {
         const message = random.chance(0.3)
           ? mutate(random, random.pick(samples), samples)
@@ -81,7 +81,7 @@ export async function startLiveStore(): Promise<LiveStore> {
     async check() {
       const key = `check ${(puts += 1)}`;
       assert.deepEqual(await node.run(() => PaxosKV.put(key, puts, { timeoutMs: 20_000 })), { ok: true, value: puts });
-      for (const { name, process } of servers) assert.ok(process.alive, `${name.name} has ended`);
+      for (const { name, process } of servers) assert.ok(process.alive, `${name.name} has exited`);
       assert.deepEqual(cluster.logged.all('disk_failed', { peer: node.name }), []);
     },
     async sendAllSpoilt() {
@@ -111,7 +111,7 @@ const WRONG: readonly unknown[] = [
     new Uint8Array(3),
     new Error('x'),
   ],
-  // no text and no number can be made of these
+  // Converting these values to a string or a number throws.
   ...[{ toString: 1 }, [{ toString: 1 }]],
 ];
 
@@ -127,7 +127,7 @@ function withPart(term: unknown, name: string, part: unknown): unknown {
   return isTuple(term) ? tuple(...list) : list;
 }
 
-/** A copy in which one part, or now and then more, is something else. */
+/** Returns a copy in which one part, or occasionally several, is replaced by an invalid value. */
 function spoil(random: Random, term: unknown): unknown {
   const parts = partsOf(term);
   if (parts.length === 0 || random.chance(0.1)) return random.pick(WRONG);
@@ -138,7 +138,10 @@ function spoil(random: Random, term: unknown): unknown {
 
 type Field = readonly [name: string, value: unknown];
 
-/** Every kind that is said anywhere, and what is optional or unknown with values that nobody can save or show. */
+/**
+ * Returns the fields to add to objects: every `kind` and atom name in the samples, and optional or unknown fields with
+ * values that cannot be serialized or printed.
+ */
 function fieldsToAdd(terms: readonly unknown[]): Field[] {
   const kindsIn = (term: unknown): unknown[] =>
     isAtom(term) ? [term.name] : partsOf(term).flatMap(([name, part]) => (name === 'kind' ? [part] : kindsIn(part)));
@@ -150,12 +153,15 @@ function fieldsToAdd(terms: readonly unknown[]): Field[] {
   ];
 }
 
-/** It arrives where so many levels are left, and cannot be sent on inside of anything more. */
+/**
+ * Returns a list that is nested `levels` deep. At the depth limit, it can be received but not forwarded inside another
+ * term.
+ */
 function nested(levels: number): unknown {
   return Array.from({ length: levels }).reduce((inner) => [inner], 'x');
 }
 
-/** All copies in which one part is something else, or an object has one field more. */
+/** Returns all copies in which one part is replaced by an invalid value, or an object has an additional field. */
 export function allSpoilt(term: unknown, added: readonly Field[] = [], left: number = DEPTH_MAX): unknown[] {
   const parts = partsOf(term);
   const more = parts.length === 0 || Array.isArray(term) ? [] : [['more', nested(left - 1)] as const, ...added];
@@ -167,7 +173,7 @@ export function allSpoilt(term: unknown, added: readonly Field[] = [], left: num
   ];
 }
 
-/** Undefined: it is no term. */
+/** Returns the decoded term, or undefined if the bytes are not a term. */
 function readOrNull(bytes: Uint8Array): unknown {
   try {
     const reader = new TermReader(bytes, 0, bytes.length, { atoms: new AtomBudget(ATOMS_MAX) });
@@ -179,8 +185,8 @@ function readOrNull(bytes: Uint8Array): unknown {
 }
 
 /**
- * One message of each kind that nodes with a store send each other, as this node would take it; and what none of them
- * sends.
+ * Returns a valid sample of each kind of message that stores exchange, addressed to this node, and an exit message that
+ * no store sends.
  */
 function samplesFor({ node }: Quorate): unknown[] {
   const acceptor = localBucket(node.scheduler, BUCKET)?.acceptor?.core;
@@ -240,7 +246,7 @@ function samplesFor({ node }: Quorate): unknown[] {
   ];
   return [
     ...batches,
-    // A well-formed configuration of this cluster would be believed, and could stop the store.
+    // A well-formed configuration of this cluster would be trusted, and could stop the store.
     ...membershipTerms(peer, { ...(config as ClusterConfig), cluster: 'another' }),
     tuple(a('$taken'), peer, 1, 5),
     learnedTerm(1, [{ kind: 'cell', key: key.value, cell }]),

@@ -1,8 +1,10 @@
 /**
- * The fuzzer of the wire: `node dist/test/fuzz/main.js [--runs N] [--seed S]`. Feeds mutated real terms, frames,
- * streams, handshake and EPMD messages to what reads them, and changed messages to the servers of a store that runs.
- * Stops at the first that does something else than accept or refuse. Prints the seed, the failing input in hex, and the
- * largest memory that the program used. Exit code 1 for a failure, 2 for a wrong command line.
+ * The command `npm run fuzz -- [--runs N] [--seed S]`. It feeds mutated terms, frames, streams, handshakes and EPMD
+ * messages to their parsers, and mutated messages to the servers of a running store. It stops at the first input that
+ * is neither accepted nor rejected cleanly.
+ *
+ * The output has the seed, the failing input in hex, and the peak memory usage. The exit code is 1 for a failure and 2
+ * for an invalid command line.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -14,7 +16,7 @@ import { createTargets } from './targets.ts';
 function numberOf(text: string, option: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value) && value >= 0) return value;
-  process.stderr.write(`fuzz: --${option} must be a whole number, not ${text}\n`);
+  process.stderr.write(`fuzz: --${option} must be an integer, not ${text}\n`);
   process.exit(2);
 }
 
@@ -62,7 +64,7 @@ for (const [name, { runs: had, accepted }] of report.counts) {
   console.log(`${name.padEnd(20)} ${String(had).padStart(9)} inputs, ${accepted} accepted`);
 }
 console.log(
-  `${report.runs} inputs with seed ${seed} in ${seconds} s; slowest ${report.slowestMs.toFixed(1)} ms; memory at most ${(rssMax / 1e6).toFixed(0)} MB`,
+  `${report.runs} inputs with seed ${seed} in ${seconds} s; slowest ${report.slowestMs.toFixed(1)} ms; peak memory ${(rssMax / 1e6).toFixed(0)} MB`,
 );
 if (report.failure !== null) {
   const { target, run, input, error } = report.failure;

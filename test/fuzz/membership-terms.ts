@@ -1,4 +1,4 @@
-/** A well-formed sample of each message, call and cast that the cluster service takes. */
+/** A well-formed sample of each message, call and cast that the cluster service accepts. */
 import type { ClusterCall, ClusterCast } from '../../kv/membership/calls.ts';
 import { nextConfig } from '../../kv/membership/config.ts';
 import { peerTerm, type NodeStatus, type PeerMessage } from '../../kv/membership/messages.ts';

@@ -1,6 +1,6 @@
 /**
- * Changes real input a little, in the ways that break parsers: bits, lengths, cuts, repetitions, pieces of other input,
- * and nonsense.
+ * Mutates valid input in the ways that tend to break parsers: flipped bits, extreme lengths, truncation, repetition,
+ * pieces of other inputs, and random bytes.
  */
 import type { Random } from '../../kv/tools/testing/random.ts';
 

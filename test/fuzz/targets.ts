@@ -1,7 +1,9 @@
 /**
- * What is fuzzed, each with what must hold. Everywhere: the only error is a `WireError` whose offset lies in the input;
- * what is accepted is whole (it can be encoded again, to the same bytes each time); and nothing that comes from a peer
- * throws inside the node.
+ * The fuzz targets and their invariants:
+ *
+ * - The only permitted error is a `WireError` whose offset lies within the input.
+ * - An accepted term can be encoded again, and always to the same bytes.
+ * - No input from a peer causes an exception inside the node.
  */
 import assert from 'node:assert/strict';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
@@ -39,20 +41,20 @@ import { mutate } from './mutate.ts';
 
 export interface Target {
   readonly name: string;
-  /** Share of all inputs. */
+  /** The relative share of inputs that go to this target. */
   readonly weight: number;
   make(random: Random, corpus: Corpus): Uint8Array;
-  /** Gives whether the input was accepted; throws when something does not hold. */
+  /** Returns whether the input was accepted. Throws if an invariant is violated. */
   run(input: Uint8Array, random: Random): boolean;
 }
 
 const NOTHING = new Uint8Array();
 const ATOMS_MAX = 5_000;
 const BYTES_MAX = 1_000_000;
-/** A node of the frames target lives for that many inputs. */
+/** The frames target replaces its node after this many inputs. */
 const NODE_LIFE = 2_000;
 
-/** False for a WireError at a place in the input; everything else goes on as a failure. */
+/** Returns false if `run` throws a `WireError` with an offset inside the input. Any other error is a failure. */
 function acceptsOrRefuses(length: number, run: () => void): boolean {
   try {
     run();
@@ -78,9 +80,9 @@ const terms: Target = {
     if (!isTerm) return false;
     const once = encodeTerm(term);
     assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true })), once);
-    // as the next thread reads it
+    // Decode the term as another thread of the node would.
     assert.deepEqual(encodeTerm(decodeTerm(once, { keepFloats: true, isOwnNode: true })), once);
-    // as an exit reason goes, and a report
+    // Copy the term, as exit reasons and crash reports do.
     decodeTerm(encodeTerm(copyTerm(term)));
     return true;
   },
@@ -117,7 +119,7 @@ function createFrames(): Target {
       random.chance(0.02) ? random.pick(frames) : mutate(random, random.pick(frames), frames),
     run(input) {
       if (node === null || life === 0) {
-        node?.scheduler.stop('its life is over');
+        node?.scheduler.stop('replaced by a new node');
         node = startFuzzedNode();
         life = NODE_LIFE;
       }
@@ -139,12 +141,12 @@ const streams: Target = {
   run(input, random) {
     const cut = parseStream(input, () => 1 + random.below(random.chance(0.5) ? 8 : 2_000));
     const once = parseStream(input, () => input.length);
-    assert.deepEqual(cut, once, 'the frames depend on how the stream was cut');
+    assert.deepEqual(cut, once, 'the frames depend on how the stream was split');
     return once !== null;
   },
 };
 
-/** The frames of a stream that comes in pieces of such sizes; null when one is refused. */
+/** Parses a stream in chunks whose sizes come from `size`. Returns the frames, or null if a frame is rejected. */
 function parseStream(input: Uint8Array, size: () => number): Uint8Array[] | null {
   const parser = new FrameParser({ lengthBytes: 4, frameBytesMax: 50_000 });
   const frames: Uint8Array[] = [];
@@ -191,7 +193,7 @@ const handshakes: Target = {
     const effects = [...accepted.effects, ...dialled.effects];
     assert.ok(
       effects.every(({ kind }) => kind !== 'proved'),
-      'nobody proves the cookie by chance',
+      'a mutated message must not authenticate the peer',
     );
     return (
       accepted.effects.every(({ kind }) => kind !== 'failed') || dialled.effects.every(({ kind }) => kind !== 'failed')

@@ -1,4 +1,4 @@
-/** What a node says of itself stays true, whatever the program does beside it. */
+/** A node reports its state correctly while listeners fail, threads block, or other nodes start and stop. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Bucket, PaxosKV, waitForBucket, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
@@ -18,7 +18,7 @@ async function start(t: TestContext, options: QuorateOptions = {}): Promise<Quor
   return quorate;
 }
 
-test('a listener whose task fails does not end the news', () =>
+test('a listener whose task fails still receives later events', () =>
   simulate({ seed: 1 }, async (cluster) => {
     const { quorate } = cluster.node('n1');
     const seen: number[] = [];
@@ -33,33 +33,33 @@ test('a listener whose task fails does not end the news', () =>
     assert.deepEqual([seen, quorate.health().ready], [[2, 1], false]);
   }));
 
-test('a node that is started again while it stops gets the calls of the program', async (t) => {
+test('a node that starts while its predecessor shuts down becomes the default node', async (t) => {
   const stopped = (await start(t)).stop();
   await (await start(t)).ready();
   await stopped;
   assert.ok((await PaxosKV.put('key', 1)).ok);
 });
 
-test('a stop resolves when the node is stopped under it', async (t) => {
+test('stop() resolves if the underlying LocalNode is stopped at the same time', async (t) => {
   const quorate = await start(t);
   await quorate.ready();
   await Promise.all([quorate.stop(), quorate.node.stop()]);
 });
 
-test('a thread that stands still makes it unready, also where that is not to be reported', async (t) => {
+test('a blocked thread makes the node not ready, even before longScheduleMs has elapsed', async (t) => {
   const quorate = await start(t, { longScheduleMs: 600_000 });
   await quorate.ready();
   await quorate.node.spawn(RACING, 'holdFor', [Infinity], { thread: 1 });
   await until(() => !quorate.health().ready, undefined, 20_000).finally(() => quorate.node.killThread(1));
 });
 
-test('a second node without implicitSelf is not ready because the first is', async (t) => {
+test('a second node with implicitSelf: false does not inherit the readiness of the first node', async (t) => {
   await (await start(t, { threads: 0 })).ready();
   const second = await start(t, { name: 'n1@127.0.0.1', clusterSize: 3, threads: 0, implicitSelf: false });
   await assert.rejects(second.ready({ timeoutMs: 300 }));
 });
 
-test('a watch of a second node watches that, and ends with the process that has made it', async (t) => {
+test('a watch on a second node reads the store of that node, and ends with the process that created it', async (t) => {
   await paxosKvOf(await start(t, { threads: 0 })).put('key', 'first');
   const { node } = await start(t, { name: 'other@127.0.0.1', threads: 0 });
   await paxosKvOf({ node }).put('key', 'second');
@@ -70,7 +70,7 @@ test('a watch of a second node watches that, and ends with the process that has 
   assert.ok((await left.next()).done);
 });
 
-test('a misspelt option of a bucket is refused, and a time that is undefined is none', () =>
+test('a misspelled bucket option is rejected, and timeoutMs: undefined means no timeout', () =>
   simulate({ seed: 1, nodes: 1 }, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(() => assert.rejects(Bucket.startLink({ bucket: 'late', storge: 'disk' } as never), /storge/));

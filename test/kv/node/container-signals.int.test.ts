@@ -1,4 +1,4 @@
-/** The first process of a container has no default signal handlers, so the node must end it on SIGTERM. */
+/** PID 1 of a container has no default signal handlers, so the node itself must exit on SIGTERM. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,7 @@ process.kill(1, 'SIGTERM');
 
 for (const when of ['starts', 'runs']) {
   test(
-    `SIGTERM ends the first process of a container while its node ${when}`,
+    `SIGTERM terminates PID 1 of a container while its node ${when}`,
     { skip: skipWithoutPidNamespaces() },
     async (t) => {
       const [command = '', ...own] = OWN_PIDS;

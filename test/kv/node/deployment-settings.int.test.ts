@@ -1,4 +1,4 @@
-/** What files of variables, secrets and process managers make of the options of a node. */
+/** Mistakes in node options that come from environment files, secrets and process managers. */
 import assert from 'node:assert/strict';
 import cluster from 'node:cluster';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { freePort } from '../../kit/ports.ts';
 import { withInside } from '../kit/cluster-inside.ts';
 import { badarg } from '../../kit/errors.ts';
 
-test('an empty host is not all addresses, and ~ is no folder', () =>
+test('an empty host and a data directory that starts with ~ are rejected', () =>
   withInside(async (nodes) => {
     for (const slip of [
       { listen: { host: '' } },
@@ -20,7 +20,7 @@ test('an empty host is not all addresses, and ~ is no folder', () =>
       await assert.rejects(nodes.start(1, slip), badarg({ argument: 'dataDir' in slip ? 'dataDir' : /\.host$/ }));
   }));
 
-test('a cookie with a line end, and initial members that were guessed wrongly, are named', () =>
+test('a cookie with a trailing newline and wrongly inferred initial members are reported', () =>
   withInside(async (nodes) => {
     const web = await nodes.start(1, { name: 'web01@127.0.0.1', cookie: 'secret\n' });
     assert.ok(nodes.logged.has('cookie_has_whitespace'));
@@ -28,7 +28,7 @@ test('a cookie with a line end, and initial members that were guessed wrongly, a
     assert.ok(hasReason(web, 'cluster_not_found', { nodes: /^web1@/ }));
   }));
 
-test('workers of node:cluster do not answer for each other', async (t) => {
+test('workers of node:cluster do not share their health and dashboard ports', async (t) => {
   cluster.setupPrimary({ exec: fileURLToPath(new URL('../kit/forked-program.js', import.meta.url)), execArgv: [] });
   const [EPMD, taken] = [await freePort(), await freePort()];
   const fork = async (HEALTH: number): Promise<unknown> => {

@@ -1,4 +1,7 @@
-/** Many things take a file handle without looking so: the machine's addresses, the memory in use, a late `import()`. */
+/**
+ * A node survives running out of file descriptors. Many operations need a descriptor although they seem not to, such as
+ * listing network interfaces, reading the memory usage and a dynamic `import()`.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePort } from '../../kit/ports.ts';
@@ -11,24 +14,24 @@ const prelude = async (): Promise<string> => `
     name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: ${await freePort()} },
     clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false,
   });
-  async function withoutHandles(work, free = 0) {
-    const handles = [];
-    try { for (;;) handles.push(openSync('/dev/null')); } catch {}
-    handles.splice(0, free).forEach((handle) => closeSync(handle));
+  async function withoutDescriptors(work, free = 0) {
+    const descriptors = [];
+    try { for (;;) descriptors.push(openSync('/dev/null')); } catch {}
+    descriptors.splice(0, free).forEach((fd) => closeSync(fd));
     try { console.log(await work()); } catch (error) { console.log(error.code); }
-    handles.forEach((handle) => closeSync(handle));
+    descriptors.forEach((fd) => closeSync(fd));
   }
 `;
 
-test('the look for new addresses, which a timer repeats, does not throw', async (t) => {
+test('polling for new network addresses does not throw without file descriptors', async (t) => {
   const program = `${await prelude()}
     import { doorHosts } from '${new URL('../../../runtime/node/reachability.js', import.meta.url).href}';
-    await withoutHandles(() => doorHosts('a@host', '0.0.0.0')[0]);
+    await withoutDescriptors(() => doorHosts('a@host', '0.0.0.0')[0]);
   `;
   assert.equal(await runWithFewHandles(t, program), 'host\n');
 });
 
-test('metrics and the figures of the observer are given', async (t) => {
+test('metrics and dashboard data are available without file descriptors', async (t) => {
   const program = `${await prelude()}
     import { Agent, get } from 'node:http';
     import { text } from 'node:stream/consumers';
@@ -38,32 +41,32 @@ test('metrics and the figures of the observer are given', async (t) => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const read = (path) => new Promise((resolve) => get(new URL(path, url), { agent }, resolve)).then(text);
     await read('');
-    await withoutHandles(async () => /heap/.test(await quorate.metricsText()));
-    await withoutHandles(async () => /heapUsedBytes/.test(await read('data/cluster')));
+    await withoutDescriptors(async () => /heap/.test(await quorate.metricsText()));
+    await withoutDescriptors(async () => /heapUsedBytes/.test(await read('data/cluster')));
     await quorate.stop();
   `;
   assert.equal(await runWithFewHandles(t, program), 'true\ntrue\n');
 });
 
-test('a start and an observer that were refused work when handles are free again', async (t) => {
+test('a node and a dashboard that failed to start can start once file descriptors are available', async (t) => {
   const program = `${await prelude()}
-    await withoutHandles(start);
+    await withoutDescriptors(start);
     const quorate = await start();
-    await withoutHandles(() => quorate.observe());
+    await withoutDescriptors(() => quorate.observe());
     await quorate.observe();
     await quorate.stop();
   `;
   assert.equal(await runWithFewHandles(t, program), 'system_limit\nsystem_limit\n');
 });
 
-test('a module that found no handle is loaded when there are some again, on any thread', async (t) => {
+test('a module that failed to load is loaded on any thread once file descriptors are available', async (t) => {
   const program = `${await prelude()}
     const quorate = await start();
     await quorate.ready();
     const module = '${new URL('../../fixtures/placed.js', import.meta.url).href}';
     for (const thread of [0, 1]) {
       const spawn = () => quorate.node.run((self) => self.spawn(module, 'waitFor', [], { thread }));
-      await withoutHandles(spawn);
+      await withoutDescriptors(spawn);
       await spawn();
     }
     await quorate.stop();
@@ -71,7 +74,7 @@ test('a module that found no handle is loaded when there are some again, on any 
   assert.equal(await runWithFewHandles(t, program), 'module_failed\nmodule_failed\n');
 });
 
-test('a deleted working directory is named, with the way out', async (t) => {
+test('a start in a deleted working directory fails with a specific error, and succeeds after chdir', async (t) => {
   const program = `${await prelude()}
     import { mkdtempSync, rmdirSync } from 'node:fs';
     import { tmpdir } from 'node:os';
@@ -86,10 +89,10 @@ test('a deleted working directory is named, with the way out', async (t) => {
   assert.match(await runWithFewHandles(t, program), /working_directory_deleted\nvoter\n$/);
 });
 
-test('a start with too few handles blames no thread and no module', async (t) => {
+test('a start with too few file descriptors reports system_limit, not a thread or module failure', async (t) => {
   const program = `${await prelude()}
     await (await start()).stop();
-    for (let free = 4; free < 14; free++) await withoutHandles(async () => (await start()).stop(), free);
+    for (let free = 4; free < 14; free++) await withoutDescriptors(async () => (await start()).stop(), free);
   `;
   const codes = await runWithFewHandles(t, program);
   assert.match(codes, /system_limit/);

@@ -1,4 +1,4 @@
-/** A node holds its data directory until its files are closed, and never writes to another one in its place. */
+/** A node locks its data directory until its files are closed, and never recreates a directory that has vanished. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** Nodes that are found by a name of the network, or by a function. */
+/** Peer discovery through DNS or a function. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { finderOf, type Discovery, type Resolvers } from '../../../kv/node/discovery.ts';
@@ -30,12 +30,12 @@ test('a node with an explicit name finds nodes that are named in the same way', 
   assert.deepEqual(await find('srv:peers.svc', 'app@b.peers.svc'), ['app@a.peers.svc']);
 });
 
-test('a node that is found later joins, and a function that fails is asked again', () =>
+test('a node joins a peer that is discovered later, and a lookup function that throws is retried', () =>
   withInside(async (cluster) => {
     let asked = 0;
     const peers = (): readonly string[] => {
       asked += 1;
-      if (asked === 1) throw new Error('nobody is there yet');
+      if (asked === 1) throw new Error('no peers yet');
       return [cluster.name(1)];
     };
     const first = await cluster.start(1, { peers: [cluster.name(1)], clusterSize: 1 });
@@ -46,7 +46,7 @@ test('a node that is found later joins, and a function that fails is asked again
     assert.ok(asked >= 2);
   }));
 
-test('a node without a cluster says that its lookup fails, or gives no names of nodes', () =>
+test('a node without a cluster reports a lookup that fails or returns no node names', () =>
   withInside(async (cluster) => {
     const lookups = [
       [() => Promise.reject(new Error('ENOTFOUND peers')), /ENOTFOUND peers/],
@@ -58,6 +58,6 @@ test('a node without a cluster says that its lookup fails, or gives no names of 
     for (const [i, [peers, cause]] of lookups.entries()) {
       const quorate = await cluster.start(i + 1, { bootstrap: 'join', peers });
       await until(() => quorate.health().waits.some((one) => one.code === 'discovery_empty' && cause.test(one.detail)));
-      await quorate.stop(); // or the next one would find it
+      await quorate.stop(); // Otherwise the next node would discover this node.
     }
   }));

@@ -1,4 +1,4 @@
-/** What is given time to finish when its node stops can finish: it gets what it needs, and what it leaves is kept. */
+/** Work that is still running during a graceful shutdown can finish, and calls that are waiting are not lost. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -22,7 +22,7 @@ async function countDuringStop(cluster: TestCluster, quirk: Quirk, casts: number
   return count;
 }
 
-test('a singleton takes locks until it has left', () =>
+test('a singleton can acquire locks until it has been handed off', () =>
   simulate({ seeds: 5 }, async (cluster) => assert.equal(await countDuringStop(cluster, 'locks', 5), 6)));
 
 test('a call behind a long backlog goes to the next instance', () =>
@@ -32,7 +32,7 @@ test('a waiting call goes to the next instance even if terminate throws', () =>
   simulate({}, async (cluster) => assert.equal(await countDuringStop(cluster, 'throws', 80), 0)));
 
 for (const nodes of [1, 3]) {
-  test(`work that finishes gets a lock, no leadership, and a singleton if another of ${nodes} nodes can run it`, () =>
+  test(`draining work gets a lock, no leadership, and a singleton if another of ${nodes} nodes can run it`, () =>
     simulate({ nodes }, async (cluster) => {
       const codeOf = ({ code }: { code: string }): string => code;
       const work = cluster.node('n1').run(() =>
@@ -51,7 +51,7 @@ for (const nodes of [1, 3]) {
     }));
 }
 
-test('work that never ends has its five seconds once', () =>
+test('a shutdown waits only once for the five seconds that it grants to unfinished work', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const node = cluster.node('n1');
     node.run(() => withLock('a', () => new Promise(() => undefined))).catch(() => undefined);
@@ -66,13 +66,13 @@ test('a node whose store is stuck does not log a quorum as it stops', () =>
     const lines: string[] = [];
     cluster.node('n1').quorate.on('log', (_, text) => lines.push(text));
     for (const name of ['n2', 'n3']) cluster.crash(name);
-    cluster.restart('n2').catch(() => undefined); // it never gets ready
+    cluster.restart('n2').catch(() => undefined); // The node never becomes ready.
     await cluster.advance(3000);
     await cluster.stop('n1');
     assert.match(lines.findLast((line) => line.includes('[quorum:')) ?? '', /quorum:no/);
   }));
 
-test('under steady traffic all work that is let in gets its second lock', () =>
+test('under steady traffic, all work that was admitted before a shutdown acquires its second lock', () =>
   simulate({ nodes: 3, seeds: 3 }, async (cluster) => {
     let [begun, done] = [0, 0];
     const order = async (): Promise<void> => {
@@ -89,7 +89,7 @@ test('under steady traffic all work that is let in gets its second lock', () =>
     assert.equal(done, begun);
   }));
 
-test('lookups and queries that a stop cuts short have a code and an outcome of the store', async (t) => {
+test('lookups and queries that a shutdown interrupts reject with stopped and not-applied', async (t) => {
   const common = { cookie: 'secret', epmd: { port: await freePort() }, dataDir: null, logger: false } as const;
   const quorate = await startQuorate({ ...common, name: 'n1@127.0.0.1', clusterSize: 1, bootstrap: 'new' });
   t.after(() => quorate.stop());
@@ -98,7 +98,7 @@ test('lookups and queries that a stop cuts short have a code and an outcome of t
   const spawn = t.mock.method(scheduler, 'spawn');
   const uses = [leader.current('office'), Paxtor.lookup(tally('slow'))];
   spawn.mock.restore();
-  // as the stop does with a helper that is still there
+  // Kill the helper processes, as a shutdown does with those that are still running.
   for (const { result } of spawn.mock.calls) scheduler.spawn((self) => self.exit(result as Pid, Exit.kill));
   const ends = await Promise.all(uses.map((use) => use.catch(({ code, outcome }: StoreError) => `${code} ${outcome}`)));
   assert.deepEqual(ends, ['stopped not-applied', 'stopped not-applied']);

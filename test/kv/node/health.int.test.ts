@@ -1,4 +1,4 @@
-/** What orchestrators and Prometheus are told by a node. */
+/** Health probes and Prometheus metrics of a node. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -19,7 +19,7 @@ import { settled, withInside } from '../kit/cluster-inside.ts';
 import { hasReason, reasonCodes } from '../../kit/log.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
-test('a node without a quorum is live and not ready; with one it is ready, and was started from then on', () =>
+test('a node without a quorum is live but not ready, and stays started once it has had a quorum', () =>
   withInside(async (cluster) => {
     const first = await cluster.start(1);
     assert.deepEqual(
@@ -49,7 +49,7 @@ test('a node is not ready while the proposer of one of its buckets restarts', ()
     await until(() => quorate.health().ready);
   }));
 
-test('a node that will take a vacant vote is not ready before it votes', () =>
+test('a node that will fill a vacancy among the voters is not ready before it votes', () =>
   withInside(async (cluster) => {
     const others = await cluster.startSettled(1, 2);
     const third = await cluster.start(3);
@@ -75,7 +75,7 @@ test('a new node that is expected to replace a missing member is not ready', () 
     await until(() => spare.health().ready);
   }));
 
-test('the others stay ready while a member restarts', () =>
+test('the other nodes stay ready while a member restarts', () =>
   withInside(async (cluster) => {
     const [third, ...others] = (await cluster.startSettled(3, 1, 2)) as [Quorate, ...Quorate[]];
     await until(() => others.every((node) => node.health().ready));
@@ -97,9 +97,9 @@ test('a node without enough voters stays ready for three seconds, but only durin
       return servingUntil({ ...status, buckets, configuration }, [{ bucket: 'PaxosKV' }], formerMs, nowMs);
     };
     assert.equal(untilMs('catching_up', Infinity, 0), 3000);
-    assert.equal(untilMs('catching_up', 3000, 2000), 3000, 'a new status does not extend it');
+    assert.equal(untilMs('catching_up', 3000, 2000), 3000, 'a new status must not extend the deadline');
     assert.equal(untilMs('missing', Infinity, 0), -Infinity);
-    assert.equal(untilMs('catching_up', -Infinity, 0), -Infinity, 'a node that was not serving does not start to');
+    assert.equal(untilMs('catching_up', -Infinity, 0), -Infinity, 'a node that was not ready must stay so');
     assert.equal(untilMs('voting', -Infinity, 0), Infinity);
   }));
 
@@ -117,11 +117,11 @@ test('all nodes report a member whose disk is full, until it has recovered', () 
     await settled(...nodes);
   }));
 
-test('metrics tell how long each connected node takes to answer, and how late the event loop was', () =>
+test('metrics report the round-trip time to each connected node and the event loop delay', () =>
   withInside(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
     let before = await first.metrics();
-    // members talk now and then
+    // Members exchange messages periodically, so the queue is not always empty.
     await until(async () => (before = await first.metrics()).peers[0]?.queuedBytes === 0);
     assert.deepEqual(
       before.peers.map(({ node, queuedBytes }) => [node, queuedBytes]),
@@ -136,7 +136,7 @@ test('metrics tell how long each connected node takes to answer, and how late th
     const peers = before.peers.map((peer) => ({ ...peer, node: 'a\t"\\' }));
     assert.ok(
       metricsText({ ...before, peers }).includes(String.raw`{node="a\\u0009\"\\"}`),
-      'only escapes of the format',
+      'labels must use only the escapes of the Prometheus format',
     );
     assert.match(await first.metricsText(), /^quorate_peer_round_trip_seconds\{node="n2@127\.0\.0\.1"\} 0\.\d+$/m);
   }));
@@ -163,7 +163,7 @@ async function withServed(
   }
 }
 
-test('who connects and says nothing takes few file handles, and for seconds only', () =>
+test('the health server limits idle connections and closes them after a few seconds', () =>
   withServed(async (_quorate, ask) => {
     const { port } = new URL((await ask('/live')).url);
     const silent = Array.from({ length: 300 }, () =>
@@ -176,7 +176,7 @@ test('who connects and says nothing takes few file handles, and for seconds only
     await until(() => silent.every((socket) => socket.closed));
   }));
 
-/** Resolves to what came until the connection was closed. */
+/** Sends `request`, and resolves to everything that was received before the connection closed. */
 function exchange(port: number, request: string): Promise<string> {
   return new Promise((resolve) => {
     let text = '';
@@ -186,7 +186,7 @@ function exchange(port: number, request: string): Promise<string> {
   });
 }
 
-test('many are answered from one measurement, a connection as often as it likes, and a flood is not even parsed', async (t) => {
+test('the health server shares one measurement among scrapes, allows keep-alive, and drops floods unparsed', async (t) => {
   const port = await freePort();
   let [parsed, measurements] = [0, 0];
   const count = (): number => (parsed += 1);
@@ -208,7 +208,7 @@ test('many are answered from one measurement, a connection as often as it likes,
   await exchange(port, `POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(3000)}`);
   assert.equal(parsed, 6);
   assert.equal(await exchange(port, `${head}\r\n`.repeat(11)), '');
-  // blanks do not count for Node's own bound on headers
+  // Whitespace does not count toward the header size limit of Node.js.
   assert.equal(await exchange(port, `GET /live HTTP/1.0\r\nA:${' '.repeat(200_000)}b\r\n\r\n`), '');
   for (let i = 0; i < 100; i++) await (await fetch(`http://127.0.0.1:${port}/live`)).text();
 });
@@ -227,7 +227,7 @@ test('probes and scrapes are answered over HTTP', () =>
     const count = /^quorate_operation_seconds_count\{bucket="PaxosKV",kind="put",outcome="ok"\} (\d+)$/m;
     assert.equal(Number(count.exec(text)?.[1]), 6);
     assert.match(text, /^quorate_keys\{bucket="Paxtor"\} \d+$/m);
-    // every line is a sample of a family that was declared, and a class of durations holds the ones below it
+    // Every line is a sample of a declared metric family, and the histogram buckets are cumulative.
     const families = new Set(Array.from(text.matchAll(/^# TYPE (\w+)/gm), (match) => match[1]));
     for (const line of text
       .trimEnd()
@@ -246,14 +246,14 @@ test('probes and scrapes are answered over HTTP', () =>
     assert.equal(classes.at(-1), 6);
   }));
 
-test('a port that is taken refuses the start, and says which', () =>
+test('a start fails with an error that names the health port if the port is in use', () =>
   withServed(async (quorate) => {
     const { port } = quorate.node;
     const options = { name: 'n2@127.0.0.1', cookie: 'secret', health: { port, host: '127.0.0.1' } };
     await assert.rejects(startQuorate(options), { code: 'port_in_use', message: new RegExp(`:${port} `) });
   }));
 
-test('a port that the former life of the program still has is waited for', async () => {
+test('the health server waits for a port that the previous OS process still holds', async () => {
   const listen = { port: await freePort(), host: '127.0.0.1' };
   const former = createServer().listen(listen);
   await once(former, 'listening');
@@ -262,7 +262,7 @@ test('a port that the former life of the program still has is waited for', async
   (await served).close();
 });
 
-test('a connection that says nothing does not keep the program alive', async (t) => {
+test('an idle connection to the health server does not keep the OS process alive', async (t) => {
   const text = `
     import { connect } from 'node:net';
     import { serveHealth } from '${new URL('../../../kv/node/health-server.js', import.meta.url).href}';
@@ -275,7 +275,7 @@ test('a connection that says nothing does not keep the program alive', async (t)
   assert.deepEqual([await program.ended(), program.output()], [0, '']);
 });
 
-test('a stop of the node alone closes the port, and ends the waits', () =>
+test('stopping only the LocalNode closes the health port and makes waitForQuorum reject', () =>
   withServed(async (quorate, ask) => {
     await quorate.ready();
     const port = Number(new URL((await ask('/ready')).url).port);

@@ -1,4 +1,4 @@
-/** What the application listens with may throw or reject: that is its own affair, and the node goes on. */
+/** The node keeps running when a listener or a logger of the application throws or rejects. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
@@ -10,8 +10,8 @@ const KV = new URL('../../../kv/index.js', import.meta.url).href;
 const RUNTIME = new URL('../../../runtime/index.js', import.meta.url).href;
 
 /**
- * Each listener throws, as the logger does in its way; then the node has to know that it is alone, and its store has to
- * answer.
+ * A program in which every listener throws, and which uses the source text `logger` as its logger. The node must still
+ * notice that its peer has left, and its store must still answer.
  */
 const program = (port: number, logger: string): string => `
   import { kv, PaxosKV, startQuorate } from '${KV}';
@@ -50,9 +50,9 @@ async function testWith(logger: string): Promise<void> {
   assert.match(stderr, /\[QUORATE_LOGGER_FAILED\] Warning: .*Error: logger/);
 }
 
-test('listeners and loggers that throw end nothing', () => testWith("fail('logger')"));
+test('a node survives listeners and a logger that throw', () => testWith("fail('logger')"));
 
-test('nor do functions that reject', () => testWith("async () => fail('logger')()"));
+test('a node survives a logger that rejects', () => testWith("async () => fail('logger')()"));
 
 test('an unknown event is refused with the list of known events', async (t) => {
   const options = { name: 'n1@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 };

@@ -1,4 +1,7 @@
-/** Nodes that run and cannot be connected: cookies, names or TLS differ, or an Erlang node has a name of ours. */
+/**
+ * Running nodes that cannot connect, because their cookies, names or TLS settings differ, or because an Erlang node
+ * uses the name of a member.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
@@ -33,7 +36,7 @@ async function untilReported(quorate: Quorate, reason: string, peer: string = N2
 }
 
 for (const threads of [0, 1]) {
-  test(`both nodes say that the cookies differ, in the log once and in the status, threads ${threads}`, async (t) => {
+  test(`both nodes report different cookies in their status and once in the log (threads: ${threads})`, async (t) => {
     const epmd = { port: await freePort() };
     const log = new LogRecorder();
     const first = await start(t, { epmd, threads, logger: log.logger });
@@ -60,7 +63,7 @@ test('a node behind NAT that dials with another cookie is reported until it is g
 });
 
 for (const others of [[], [3]])
-  test(`log listeners hear of another cookie ${others.length > 0 ? 'with' : 'without'} a quorum`, () =>
+  test(`log listeners learn of a wrong cookie ${others.length > 0 ? 'with' : 'without'} a quorum`, () =>
     withInside(async (cluster) => {
       const [first] = await Promise.all([1, ...others].map((number) => cluster.start(number)));
       const log = new LogRecorder();
@@ -106,7 +109,7 @@ test('a server that speaks another protocol is reported', async (t) => {
   await untilReported(quorate, 'protocol');
 });
 
-test('a node without TLS reports a peer that has it', { skip: skipWithoutOpenssl() }, async (t) => {
+test('a node without TLS reports a peer that uses TLS', { skip: skipWithoutOpenssl() }, async (t) => {
   const epmd = { port: await freePort() };
   const quorate = await start(t, { epmd });
   const tls = makeCertificates(t).node;

@@ -1,10 +1,12 @@
-/** Programs whose modules are evaluated again while their node runs, as Next.js does in development. */
+/** Applications whose modules are evaluated again while their node runs, as in the development mode of Next.js. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
 import { freePort } from '../../kit/ports.ts';
 
-/** What each evaluation of the module does; only the functions in its options are new. */
+/**
+ * Returns a function that starts a node as each evaluation of a module would. Only the logger differs between calls.
+ */
 async function starter(t: TestContext): Promise<(more?: QuorateOptions) => Promise<Quorate>> {
   const epmd = { port: await freePort() };
   const listen = { port: await freePort() };
@@ -22,14 +24,14 @@ async function starter(t: TestContext): Promise<(more?: QuorateOptions) => Promi
   };
 }
 
-test('a second start with the same options gives the node that runs', async (t) => {
+test('a second start with the same options returns the running node', async (t) => {
   const start = await starter(t);
   const [first, second] = await Promise.all([start(), start()]);
   assert.equal(second, first);
   assert.equal(await start(), first);
 });
 
-test('... not one that stops, by itself or with its node, or has other options', async (t) => {
+test('a start returns a new node if the options differ, or if the previous node is stopping or has stopped', async (t) => {
   const start = await starter(t);
   const first = await start();
   assert.notEqual(await start({ epmd: { port: await freePort() }, listen: {} }), first);

@@ -1,4 +1,4 @@
-/** Options of a node from the environment. */
+/** Node options from environment variables. */
 import assert from 'node:assert/strict';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { devNull, tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { explainCookie, explainUnknownVariables, withEnvironment } from '../../../kv/node/settings.ts';
 import { badarg } from '../../kit/errors.ts';
 
-test('what is not given in code comes from the environment', () => {
+test('options that are not set in code come from the environment', () => {
   const environment = {
     QUORATE_NAME: 'n1@10.0.0.1',
     QUORATE_COOKIE: 'secret',
@@ -42,7 +42,7 @@ test('an address has a host, a port, or both', () => {
     assert.throws(() => listen(wrong), badarg({ variable: 'QUORATE_LISTEN' }));
 });
 
-test('a variable is read from the file that its name with _FILE says', () => {
+test('a variable with the suffix _FILE names the file that contains the value', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'));
   try {
     const file = join(folder, 'cookie');
@@ -79,7 +79,7 @@ test('a variable is read from the file that its name with _FILE says', () => {
   }
 });
 
-test('a variable that sets nothing is named, with the one that may be meant', () => {
+test('an unknown variable is reported with a suggestion', () => {
   const meant = { QUORATE_CLUSTERSIZE: '5', QUORATE_COOKY_FILE: 'x', QUORATE_TLS_CRT: 'y' };
   const others = { QUORATE_COOKIE_FILE: 'x', QUORATE_LOCK_TOKEN: 'y', QUORATE_PORT_4369_TCP_ADDR: 'z', HOME: '/' };
   assert.deepEqual(explainUnknownVariables({ ...others, ...meant, QUORATE_PORT: 'tcp://10.0.0.1:4369' }), [
@@ -89,7 +89,7 @@ test('a variable that sets nothing is named, with the one that may be meant', ()
   ]);
 });
 
-test('what cannot be is refused with the name of its variable', () => {
+test('an invalid value is rejected with the name of its variable', () => {
   assert.throws(
     () => withEnvironment({}, { QUORATE_CLUSTER_SIZE: 'three' }),
     badarg({ variable: 'QUORATE_CLUSTER_SIZE' }),

@@ -1,4 +1,7 @@
-/** Programs that are told to end by a signal. */
+/**
+ * Graceful shutdown of applications that receive SIGTERM or SIGINT. An "echo" is a second copy of a signal, which
+ * arrives when a parent forwards a signal that was sent to the whole process group.
+ */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { freePort } from '../../kit/ports.ts';
@@ -6,7 +9,7 @@ import { startProgram } from '../../kit/programs.ts';
 
 const KV = new URL('../../../kv/index.js', import.meta.url).href;
 
-/** Work under a lock is told of the end only when the node stops in order. */
+/** A program that holds a lock. It prints "aborted" only if its node shuts down gracefully. */
 const program = (port: number, more: string): string => `
   import { Paxtor, startQuorate, withLock, withLocks } from '${KV}';
   const alone = { clusterSize: 1, dataDir: null, bootstrap: 'new', logger: false };
@@ -15,7 +18,7 @@ const program = (port: number, more: string): string => `
   await withLock('job', async ({ signal }) => {
     console.log('works');
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
-    console.log('is told');
+    console.log('aborted');
   });
   setInterval(() => undefined, 1000);
 `;
@@ -28,32 +31,32 @@ async function end(t: TestContext, more: string): Promise<unknown[]> {
   return [await running.ended(), running.output()];
 }
 
-test('a program that does not listen to SIGTERM stops its node before it ends by it', async (t) => {
-  assert.deepEqual(await end(t, ''), ['SIGTERM', 'works\nis told\n']);
+test('an application without a SIGTERM handler stops its node and then terminates by the signal', async (t) => {
+  assert.deepEqual(await end(t, ''), ['SIGTERM', 'works\naborted\n']);
 });
 
-test('one that does ends in its own way', async (t) => {
+test('an application with a SIGTERM handler decides how it exits', async (t) => {
   assert.deepEqual(await end(t, `process.once('SIGTERM', () => process.exit(7));`), [7, 'works\n']);
 });
 
-test('the hooks of signal-exit, which leaves the end to others too, run when the node has stopped', async (t) => {
+test('the hooks of the package signal-exit run after the node has stopped', async (t) => {
   const hook = `(await import('${import.meta.resolve('signal-exit')}')).onExit(() => console.log('hook'));`;
-  assert.deepEqual(await end(t, hook), ['SIGTERM', 'works\nis told\nhook\n']);
+  assert.deepEqual(await end(t, hook), ['SIGTERM', 'works\naborted\nhook\n']);
 });
 
 for (const second of ['SIGTERM', 'SIGINT'])
-  test(`${second} right after it, as from a parent that passes it on, does not cut the stop short`, async (t) => {
+  test(`a ${second} that immediately follows SIGTERM does not interrupt the shutdown`, async (t) => {
     const echo = `await new Promise((held) => withLock('other', async ({ signal }) => {
     held();
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
     process.kill(process.pid, '${second}');
     await Paxtor.query();
-    console.log('goes on');
+    console.log('continues');
   }));`;
-    assert.match((await end(t, echo)).join(), /^SIGTERM,.*goes on/s);
+    assert.match((await end(t, echo)).join(), /^SIGTERM,.*continues/s);
   });
 
-test('neither a wait for a lock nor an abort that nobody catches cuts the stop short', async (t) => {
+test('neither a pending lock request nor an uncaught abort interrupts the shutdown', async (t) => {
   const careless = `
     const { setTimeout: delay } = await import('node:timers/promises');
     const { leader } = await import('${KV}');
@@ -61,16 +64,16 @@ test('neither a wait for a lock nor an abort that nobody catches cuts the stop s
     leadership.hold.signal.onabort = () => withLock('aborted', () => leadership.resign());
     leader.campaign('office', 2).catch(() => process.exit(1));
     await new Promise((held) => void withLock('aborted', ({ signal }) => delay(60_000, held(), { signal })));`;
-  assert.deepEqual(await end(t, careless), ['SIGTERM', 'works\nis told\n']);
+  assert.deepEqual(await end(t, careless), ['SIGTERM', 'works\naborted\n']);
 });
 
-test('another error in that time is shown', async (t) => {
+test('an uncaught error that is not an abort is printed during the shutdown', async (t) => {
   const faulty = `await new Promise((held) => void withLock('other', ({ signal }) =>
     new Promise((_, reject) => held(signal.addEventListener('abort', () => reject(new Error('a bug')))))));`;
   assert.match((await end(t, faulty)).join(), /^SIGTERM,.*Error: a bug/s);
 });
 
-test('who has one of two locks, and is refused the other, hears so and gives it back', async (t) => {
+test('withLocks rejects with stopped if a shutdown begins while it waits for its second lock', async (t) => {
   const half = `
     const { spawn } = await import('${new URL('../../../runtime/index.js', import.meta.url).href}');
     await new Promise((held) => spawn((self) => Paxtor.lock('b', { self }).then(held).then(() => self.receive())));
@@ -79,10 +82,10 @@ test('who has one of two locks, and is refused the other, hears so and gives it 
       withLocks(['a', 'b'], () => undefined).catch(({ code }) => console.log(code));
       while (!(await Paxtor.query()).some(({ waiters }) => waiters.length > 0));
     }));`;
-  assert.deepEqual(await end(t, half), ['SIGTERM', 'works\nis told\nstopped\n']);
+  assert.deepEqual(await end(t, half), ['SIGTERM', 'works\naborted\nstopped\n']);
 });
 
-test('a signal waits for the stop that the program has begun itself', async (t) => {
+test('a signal waits for a shutdown that the application has already begun', async (t) => {
   const stops = `await withLock('other', async () => {
     void quorate.stop();
     process.kill(process.pid, 'SIGTERM');
@@ -98,7 +101,7 @@ test('a signal waits for the stop that the program has begun itself', async (t) 
   assert.deepEqual([await running.ended(), running.output()], ['SIGTERM', 'node_stopping\n']);
 });
 
-test('a program that stops its node at a signal, and raises that again, ends by it', async (t) => {
+test('an application that stops its node and raises the signal again terminates by that signal', async (t) => {
   const again = `process.once('SIGTERM', async () => {
     process.on('uncaughtException', () => undefined);
     await quorate.node.stop();
@@ -107,29 +110,29 @@ test('a program that stops its node at a signal, and raises that again, ends by 
   assert.equal((await end(t, again))[0], 'SIGTERM');
 });
 
-test('the echo of a signal that the program handles once does not cut its stop short', async (t) => {
+test('the echo of a signal that the application handles once does not interrupt the shutdown', async (t) => {
   const own = `process.once('SIGTERM', () => void quorate.stop());
   await new Promise((held) => withLock('other', async ({ signal }) => {
     held();
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
     process.kill(process.pid, 'SIGTERM');
     await new Promise(setImmediate);
-    console.log('goes on');
+    console.log('continues');
   }).catch(() => undefined));`;
-  assert.match((await end(t, own)).join(), /^SIGTERM,.*goes on/s);
+  assert.match((await end(t, own)).join(), /^SIGTERM,.*continues/s);
 });
 
 for (const [then, ended] of [
-  ['process.exit(0)', /^0,works\nis told\nhas stopped\n$/],
-  ['undefined', /^1,works\nis told\nhas stopped\n.*code: 'stopped'/s],
+  ['process.exit(0)', /^0,works\naborted\nhas stopped\n$/],
+  ['undefined', /^1,works\naborted\nhas stopped\n.*code: 'stopped'/s],
 ] as const)
-  test(`what a stop of the program's own aborts does not cut that short; then: ${then}`, async (t) => {
+  test(`work that is aborted by quorate.stop() does not interrupt the shutdown (then: ${then})`, async (t) => {
     const own = `process.once('SIGTERM', () => quorate.stop().then(() => (console.log('has stopped'), ${then})));
     void (async () => { for (;;) await withLock('other', () => new Promise(setImmediate)); })();`;
     assert.match((await end(t, own)).join(), ended);
   });
 
-test('an application stops the node, and ends with 0 in spite of an echo and of work that is aborted', async (t) => {
+test('Application stops the node and exits with 0 despite an echo and aborted work', async (t) => {
   const trees = `const { Application } = await import('${new URL('../../../supervisors/index.js', import.meta.url).href}');
     await Application.start([{ name: 'empty', children: [] }], { logger: false });
     const { setTimeout: delay } = await import('node:timers/promises');
@@ -137,10 +140,10 @@ test('an application stops the node, and ends with 0 in spite of an echo and of 
       signal.onabort = () => process.kill(process.pid, 'SIGTERM');
       return delay(60_000, held(), { signal });
     }));`;
-  assert.deepEqual(await end(t, trees), [0, 'works\nis told\n']);
+  assert.deepEqual(await end(t, trees), [0, 'works\naborted\n']);
 });
 
-test('an exit during the stop of a node that has others is logged', async (t) => {
+test('an exit during the shutdown of a node with connected peers is logged', async (t) => {
   const exits = `const { LocalNode } = await import('${new URL('../../../runtime/index.js', import.meta.url).href}');
     const resolve = () => ({ host: '127.0.0.1', port: quorate.node.port });
     const other = await LocalNode.start({ name: 'other@127.0.0.1', cookie: 'secret', threads: 0, resolve });
@@ -163,7 +166,7 @@ for (const handler of ['process.exit(0)', 'setImmediate(() => process.exit(0))',
 
 test('an exit after a graceful shutdown is not logged, and neither is an exit without a signal', async (t) => {
   const stops = `${LOGS} process.on('SIGTERM', () => quorate.stop().then(() => process.exit(0)));`;
-  assert.deepEqual(await end(t, stops), [0, 'works\nis told\n']);
+  assert.deepEqual(await end(t, stops), [0, 'works\naborted\n']);
   const args = ['--input-type=module', '--eval', program(await freePort(), `${LOGS} process.exit(0);`)];
   const script = startProgram(t, process.execPath, args);
   assert.deepEqual([await script.ended(), script.output()], [0, '']);
@@ -173,26 +176,26 @@ const application = (spec: string, options = ''): string => `
   const { Application } = await import('${new URL('../../../supervisors/index.js', import.meta.url).href}');
   await Application.start([{ name: 'tree', children: [], ${spec} }], { logger: false, ${options} });`;
 
-test('an error while its trees drain ends the program after that', async (t) => {
+test('an uncaught error in prepareStop makes the application exit with 1 after the shutdown', async (t) => {
   const fails = `prepareStop: () => new Promise((done) => { Promise.reject(new Error('a bug')); setImmediate(done); })`;
-  assert.match((await end(t, application(fails))).join(), /^1,.*is told.*Error: a bug/s);
+  assert.match((await end(t, application(fails))).join(), /^1,.*aborted.*Error: a bug/s);
 });
 
-test('one in afterStop too, although that never ends, and an exit of the program is given 1', async (t) => {
+test('an uncaught error in an afterStop that hangs gives exit code 1, also with a custom exit function', async (t) => {
   const hangs = `afterStop: () => new Promise(() => setImmediate(() => { throw new Error('a bug'); }))`;
-  assert.match((await end(t, application('', hangs))).join(), /^1,.*Error: a bug.*is told/s);
+  assert.match((await end(t, application('', hangs))).join(), /^1,.*Error: a bug.*aborted/s);
   assert.equal((await end(t, application('', `${hangs}, exit: (code) => process.exit(10 + code)`)))[0], 11);
 });
 
-test('an echo is known as that after the thread was busy for longer than it may take', async (t) => {
+test('an echo is recognized even if the event loop was blocked for more than a second', async (t) => {
   const busy = `prepareStop() {
     process.kill(process.pid, 'SIGTERM');
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
   }`;
-  assert.deepEqual(await end(t, application(busy)), [0, 'works\nis told\n']);
+  assert.deepEqual(await end(t, application(busy)), [0, 'works\naborted\n']);
 });
 
-test('loops that ask again at once do not keep it from ending the program', async (t) => {
+test('loops that retry immediately do not prevent the application from exiting on a signal', async (t) => {
   const loops = `const { kv, PaxosKV } = await import('${KV}');
     const calls = [() => kv.update('key', () => 1), () => withLock('other', () => 1), () => PaxosKV.watch('key').next()];
     process.on('SIGTERM', () => calls.forEach(async (call) => { for (;;) await call().catch(() => undefined); }));`;

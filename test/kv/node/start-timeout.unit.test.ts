@@ -26,7 +26,7 @@ function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log =
   });
 }
 
-/** What a promise came to, with time passing until it does. */
+/** Advances the virtual time until the promise settles, and returns its value or its error. */
 async function outcomeOf<T>(env: VirtualEnv, promise: Promise<T>): Promise<T | Error> {
   const seen: (T | Error)[] = [];
   void promise.then(

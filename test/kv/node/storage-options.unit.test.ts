@@ -1,4 +1,4 @@
-/** Which storage the buckets of a node get. */
+/** The options that select disk or memory storage for the buckets of a node. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -63,13 +63,13 @@ test('by default a bucket keeps its keys when it is stopped, unless it is epheme
     assert.equal(await survivesItsSupervisor({ bucket: 'b', ephemeral: true }), false);
   }));
 
-test("with storage: 'memory' a bucket is ephemeral, unless it says otherwise", (t) =>
+test("with storage: 'memory' a bucket is ephemeral, unless it sets ephemeral: false", (t) =>
   withNode({ dataDir: createDataDir(t), storage: 'memory' }, async () => {
     assert.equal(await survivesItsSupervisor({ bucket: 'a' }), false);
     assert.equal(await survivesItsSupervisor({ bucket: 'b', ephemeral: false }), true);
   }));
 
-test('a node without a data directory is in memory, and cannot be asked for disk storage', async () => {
+test('a node without a data directory uses memory storage and rejects disk storage', async () => {
   const options = { dataDir: null, bootstrap: 'new' } as const;
   assert.equal(await withNode(options, () => survivesItsSupervisor({ bucket: 'a' })), false);
   await assert.rejects(

@@ -1,4 +1,4 @@
-/** The thread with the store and the connections dies, and the program goes on. */
+/** The application keeps running when the system thread, which runs the store and the connections, dies. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -41,7 +41,7 @@ async function loseThread(quorate: Quorate): Promise<void> {
   await until(() => !quorate.health().live);
 }
 
-test('a node without a data directory founds no second cluster', async (t) => {
+test('a node without a data directory does not bootstrap a second cluster after losing its system thread', async (t) => {
   const a = await start(t);
   const joining = { peers: [ALONE.name], bootstrap: 'join', threads: 0 } as const;
   for (const name of ['b@127.0.0.1', 'c@127.0.0.1']) await start(t, { ...joining, name });
@@ -65,7 +65,7 @@ test('a node that cannot save its hard state during the restart names the file',
   await until(() => a.health().ready);
 });
 
-test('a node whose port was taken meanwhile says what it waits for', async (t) => {
+test('a node whose port was taken while its system thread was down reports the port', async (t) => {
   const port = await freePort();
   const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 1000))')];
   const a = await start(t, { listen: { port }, preload });
@@ -78,7 +78,7 @@ test('a node whose port was taken meanwhile says what it waits for', async (t) =
   await until(() => a.health().ready);
 });
 
-test('one that was always alone begins anew, and still knows the cookies that it was given', async (t) => {
+test('a single node restarts empty after losing its system thread, and keeps the cookies that were set', async (t) => {
   const a = await start(t);
   const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', cookie: 'its own', threads: 0 });
   t.after(() => other.stop());
@@ -88,11 +88,11 @@ test('one that was always alone begins anew, and still knows the cookies that it
   assert.equal(await a.node.connect(other.name), true);
 });
 
-test('the store waits for a folder that cannot be used just then, says so, and its watches go on', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
-  const [dataDir, aside] = [join(folder, 'state'), join(folder, 'aside')];
+test('a restarting store reports and waits for an unusable data directory, and its watches continue', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
+  const [dataDir, moved] = [join(directory, 'state'), join(directory, 'moved')];
   const a = await start(t, { dataDir, storage: 'disk' });
-  t.after(() => rmSync(folder, { recursive: true }));
+  t.after(() => rmSync(directory, { recursive: true }));
   await kvOf(a).set('key', 1);
   const seen: unknown[] = [];
   a.node.spawn(async () => {
@@ -101,23 +101,23 @@ test('the store waits for a folder that cannot be used just then, says so, and i
     seen.push('ended');
   });
   await until(() => seen.length > 0);
-  renameSync(dataDir, aside);
+  renameSync(dataDir, moved);
   writeFileSync(dataDir, '');
   await loseThread(a);
   await until(() => hasReason(a, 'store_restart_failed', { detail: new RegExp(dataDir) }));
   rmSync(dataDir);
-  renameSync(aside, dataDir);
+  renameSync(moved, dataDir);
   await a.ready();
   await kvOf(a).set('key', 2);
   await until(() => seen.includes(2) || seen.includes('ended'));
   assert.deepEqual([...new Set(seen)], [1, 'gap', 2]);
 });
 
-test('a lock request waits for the store to restart, within its own limits', async (t) => {
+test('a lock request waits for the store to restart, subject to timeoutMs and ifAvailable', async (t) => {
   const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
   const a = await start(t, { preload });
   await loseThread(a);
-  const never = (): never => assert.fail('it was given up');
+  const never = (): never => assert.fail('the function of an abandoned lock request ran');
   const [patient, ...others] = await a.node.run(() =>
     Promise.allSettled([
       withLock('key', () => 'held'),
@@ -131,7 +131,7 @@ test('a lock request waits for the store to restart, within its own limits', asy
   assert.equal(await a.node.run(() => withLock('key', { ifAvailable: true }, () => 'free')), 'free');
 });
 
-test('while it stands still the node is not ready, and then not live', async (t) => {
+test('a node whose system thread is blocked is first not ready, and later not live', async (t) => {
   const a = await start(t);
   assert.ok(a.health().ready);
   const { systemThread: thread } = a.node;
@@ -149,7 +149,7 @@ test('while it stands still the node is not ready, and then not live', async (t)
   await until(() => a.health().ready);
 });
 
-test('a stop does not wait for it for long, and says why', async (t) => {
+test('a shutdown kills a blocked system thread and logs that', async (t) => {
   const log = new LogRecorder();
   const a = await start(t, { logger: log.logger });
   await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread: a.node.systemThread }));
@@ -161,40 +161,40 @@ test('a stop does not wait for it for long, and says why', async (t) => {
   assert.ok(performance.now() - beganMs < 20_000);
 });
 
-const WITHOUT_HANDLES = `
+const WITHOUT_DESCRIPTORS = `
   import { closeSync, openSync } from 'node:fs';
   import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
   import { offload } from '${new URL('../../../runtime/index.js', import.meta.url).href}';
   let logger;
-  const said = new Promise((resolve) => (logger = (_, text, { code }) => code === 'thread_restart_failed' && resolve(text)));
+  const logged = new Promise((resolve) => (logger = (_, text, { code }) => code === 'thread_restart_failed' && resolve(text)));
   const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
   await quorate.ready();
-  const handles = [];
-  const takeAll = () => { try { for (;;) handles.push(openSync('/dev/null')); } catch {} };
+  const descriptors = [];
+  const takeAll = () => { try { for (;;) descriptors.push(openSync('/dev/null')); } catch {} };
   const taking = setInterval(takeAll, 1);
   takeAll();
   const basename = () => offload('node:path', 'basename', ['a/b']).catch(({ code }) => code);
   console.log(await basename());
   quorate.node.killThread(1);
-  await said;
+  await logged;
   clearInterval(taking);
-  handles.forEach((handle) => closeSync(handle));
+  descriptors.forEach((fd) => closeSync(fd));
   console.log((await quorate.ready()).role, await basename());
   await quorate.stop();
 `;
 
-test('a thread that cannot start for want of file handles does when there are some again', async (t) => {
-  assert.equal(await runWithFewHandles(t, WITHOUT_HANDLES), 'thread_ended\nvoter b\n');
+test('a thread that failed to start for lack of file descriptors starts once they are available', async (t) => {
+  assert.equal(await runWithFewHandles(t, WITHOUT_DESCRIPTORS), 'thread_ended\nvoter b\n');
 });
 
-const SPOILT = `
+const FAILED_LOAD = `
   import { closeSync, openSync } from 'node:fs';
   import { startQuorate } from '${new URL('../../../kv/index.js', import.meta.url).href}';
-  const handles = [];
+  const descriptors = [];
   const logger = (_, text, { code }) => {
     if (code !== 'store_restart_failed' || !text.includes('EMFILE')) return;
     console.log('not loaded');
-    handles.splice(0).forEach((handle) => closeSync(handle));
+    descriptors.splice(0).forEach((fd) => closeSync(fd));
   };
   const quorate = await startQuorate({ ...${JSON.stringify(ALONE)}, logger });
   await quorate.ready();
@@ -204,18 +204,18 @@ const SPOILT = `
     quorate.node.on('thread', (_, what) => {
       if (what === 'lost' || isTaken) return;
       isTaken = true;
-      try { for (;;) handles.push(openSync('/dev/null')); } catch { resolve(); }
+      try { for (;;) descriptors.push(openSync('/dev/null')); } catch { resolve(); }
     });
   });
   console.log((await quorate.ready({ timeoutMs: 20_000 })).role);
   await quorate.stop();
 `;
 
-test('a thread that could not load the store for want of file handles is replaced', async (t) => {
-  assert.equal(await runWithFewHandles(t, SPOILT), 'not loaded\nvoter\n');
+test('a thread that failed to load the store for lack of file descriptors is replaced', async (t) => {
+  assert.equal(await runWithFewHandles(t, FAILED_LOAD), 'not loaded\nvoter\n');
 });
 
-test('a thread that dies again while it dials leaves one store, and its peers are dialled again', async (t) => {
+test('if the system thread dies again while it dials, one store remains and the peers are dialed again', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
   const other = await LocalNode.start({ ...NODE, name: 'other@127.0.0.1', threads: 0 });
   t.after(() => other.stop());
@@ -229,18 +229,18 @@ test('a thread that dies again while it dials leaves one store, and its peers ar
   const a = await startQuorate({ ...options, dataDir, resolve });
   t.after(() => a.stop().then(() => rmSync(dataDir, { recursive: true })));
   await a.ready();
-  // those are dialled again of which the program was told
-  await Promise.all([new Promise((told) => a.node.on('nodeup', told)), a.node.connect(other.name)]);
-  const told: string[] = [];
-  a.node.on('thread', (_, what) => told.push(what));
+  // The new thread dials only the peers for which the application has received `nodeup`.
+  await Promise.all([new Promise((resolve) => a.node.on('nodeup', resolve)), a.node.connect(other.name)]);
+  const events: string[] = [];
+  a.node.on('thread', (_, what) => events.push(what));
   await loseThread(a);
-  await until(() => told.length >= 3 && a.health().ready);
-  assert.deepEqual([told, a.node.nodes()], [['lost', 'lost', 'replaced'], [other.name]]);
+  await until(() => events.length >= 3 && a.health().ready);
+  assert.deepEqual([events, a.node.nodes()], [['lost', 'lost', 'replaced'], [other.name]]);
 });
 
 for (const first of [1, 2]) {
-  test(`a thread dies while thread ${first} comes back: they find each other, and the store answers`, async (t) => {
-    // a thread that takes long to load hears of the other's end meanwhile
+  test(`if another thread dies while thread ${first} restarts, the threads reconnect and the store answers`, async (t) => {
+    // The preload is slow, so that the restarting thread learns of the second failure while it is still loading.
     const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 400))')];
     const a = await start(t, { threads: 3, preload });
     let back = 0;
@@ -255,24 +255,24 @@ for (const first of [1, 2]) {
   });
 }
 
-const ONE_HANDLE = `
+const ONE_DESCRIPTOR = `
   import { closeSync, mkdtempSync, openSync, readdirSync, rmSync } from 'node:fs';
   import { lockDirectory } from '${new URL('../../../kv/storage/directory-lock.js', import.meta.url).href}';
-  const folder = mkdtempSync('${join(tmpdir(), 'quorate-lock-')}');
-  await (await lockDirectory(folder)).release();
-  const handles = [];
-  try { for (;;) handles.push(openSync('/dev/null')); } catch { closeSync(handles.pop()); }
-  const code = await lockDirectory(folder).catch((error) => error.code);
-  handles.forEach((handle) => closeSync(handle));
-  console.log(code, readdirSync(folder));
-  rmSync(folder, { recursive: true });
+  const directory = mkdtempSync('${join(tmpdir(), 'quorate-lock-')}');
+  await (await lockDirectory(directory)).release();
+  const descriptors = [];
+  try { for (;;) descriptors.push(openSync('/dev/null')); } catch { closeSync(descriptors.pop()); }
+  const code = await lockDirectory(directory).catch((error) => error.code);
+  descriptors.forEach((fd) => closeSync(fd));
+  console.log(code, readdirSync(directory));
+  rmSync(directory, { recursive: true });
 `;
 
-test('who runs out of file handles while it takes a folder does not keep itself out', async (t) => {
-  assert.equal(await runWithFewHandles(t, ONE_HANDLE), 'EMFILE []\n');
+test('running out of file descriptors while locking a directory leaves no lock behind', async (t) => {
+  assert.equal(await runWithFewHandles(t, ONE_DESCRIPTOR), 'EMFILE []\n');
 });
 
-test('who is no node of ours gets no proof from the new thread under a name that was reserved, or ours', async (t) => {
+test('a new system thread refuses Erlang nodes that use a reserved name or the name of a former peer', async (t) => {
   if (!hasErlang(t)) return;
   const node = await LocalNode.start({ ...NODE, name: ALONE.name });
   t.after(() => node.stop());
@@ -295,7 +295,7 @@ test('who is no node of ours gets no proof from the new thread under a name that
   });
 });
 
-test('nodes that were looked up are dialled by the new thread too', async (t) => {
+test('a new system thread dials the peers that a lookup returns', async (t) => {
   const name = 'found@127.0.0.1';
   const peers = [ALONE.name as string];
   const a = await start(t, { peers: () => peers });
@@ -303,10 +303,10 @@ test('nodes that were looked up are dialled by the new thread too', async (t) =>
   await loseThread(a);
   const found = await LocalNode.start({ ...NODE, name, threads: 0 });
   t.after(() => found.stop());
-  await until(() => found.nodes().includes(ALONE.name), 'its dial', 60_000);
+  await until(() => found.nodes().includes(ALONE.name), 'the new thread to dial', 60_000);
 });
 
-test('while it is away there is no quorum', async (t) => {
+test('a node reports no quorum while its system thread is down', async (t) => {
   const a = await start(t);
   await loseThread(a);
   assert.equal(a.status?.hasQuorum, false);
@@ -314,7 +314,7 @@ test('while it is away there is no quorum', async (t) => {
   assert.ok((await a.waitForQuorum()).hasQuorum);
 });
 
-test('a request that was in flight rejects with stopped', async (t) => {
+test('a request that is in flight when the system thread dies rejects with stopped', async (t) => {
   const a = await start(t);
   const replacing = a.node.run(() => Cluster.replaceMember(ALONE.name, 'absent@127.0.0.1'));
   await until(() => hasReason(a, 'replacement_unavailable'));
@@ -324,7 +324,7 @@ test('a request that was in flight rejects with stopped', async (t) => {
   ]);
 });
 
-test('a schedule goes on whose job ran just then', async (t) => {
+test('a schedule continues if the system thread dies while its job runs', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-thread-'));
   const a = await start(t, { dataDir, storage: 'disk' });
   t.after(() => rmSync(dataDir, { recursive: true }));
@@ -336,7 +336,7 @@ test('a schedule goes on whose job ran just then', async (t) => {
   await until(() => runs > 1);
 });
 
-test('ready() waits on when the thread is lost under its question', async (t) => {
+test('ready() keeps waiting if the system thread dies during its status request', async (t) => {
   const a = await start(t);
   const { status } = Cluster;
   const lose = (): ReturnType<typeof status> => loseThread(a).then(() => status());

@@ -37,7 +37,7 @@ for (const [failure, hasEpmd, reason] of [
   });
 }
 
-test('a node that has dialed itself logs that', async (t) => {
+test('a node that has dialed itself logs not_allowed', async (t) => {
   const log = new LogRecorder();
   const quorate = await startQuorate({
     ...COMMON,
@@ -49,7 +49,7 @@ test('a node that has dialed itself logs that', async (t) => {
   await until(() => log.has('not_allowed', { cause: 'own_name' }), log.describe);
 });
 
-test('a restarted memory member that reaches too few sources names the missing one', () =>
+test('a restarted in-memory member that reaches too few sources names the missing source', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     cluster.cut(n1, n3);

@@ -1,4 +1,4 @@
-/** The log of a node lies on a disk that is full, or nobody reads it any more. */
+/** A node keeps running when its log output goes to a full disk or to a closed pipe. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -25,28 +25,36 @@ async function exitCodeWith(log: number | 'pipe', more = ''): Promise<unknown> {
   return (await once(child, 'exit'))[0];
 }
 
-test('lines that cannot be written end no node', { skip: !existsSync(FULL) && `there is no ${FULL}` }, async (t) => {
-  const full = openSync(FULL, 'w');
-  t.after(() => closeSync(full));
-  assert.equal(await exitCodeWith(full), 0);
-});
+test(
+  'a node keeps running when stderr is on a full disk',
+  { skip: !existsSync(FULL) && `there is no ${FULL}` },
+  async (t) => {
+    const full = openSync(FULL, 'w');
+    t.after(() => closeSync(full));
+    assert.equal(await exitCodeWith(full), 0);
+  },
+);
 
-test('nor does a pipe that is closed', async () => assert.equal(await exitCodeWith('pipe'), 0));
+test('a node keeps running when stderr is a closed pipe', async () => assert.equal(await exitCodeWith('pipe'), 0));
 
 const skip = !existsSync(FULL) && `there is no ${FULL}`;
 
-test('nor do the warnings about a logger that throws end it there', { skip }, async (t) => {
+test('a node keeps running when its logger throws and stderr is on a full disk', { skip }, async (t) => {
   const full = openSync(FULL, 'w');
   t.after(() => closeSync(full));
   assert.equal(await exitCodeWith(full, "threads: 1, logger() { throw new Error('ENOSPC'); }"), 0);
 });
 
-test('the command goes on without its output and says so; without stderr it has its exit code', { skip }, async (t) => {
-  const machine = await Machine.create(t);
-  const command = `${process.execPath} ${COMMAND}`;
-  const code = "console.error('put', (await put(1, 1)).ok)";
-  const node = await machine.startShell(`${command} node 1 --cluster-size 1 --json --eval "${code}" > ${FULL}`).ended;
-  assert.match(node.stderr, /^quorate: Cannot write to stdout: ENOSPC.*\nput true$/m);
-  assert.equal(node.status, 1);
-  assert.equal((await machine.startShell(`${command} node one 2> ${FULL}`).ended).status, 2);
-});
+test(
+  'the CLI reports an unwritable stdout and continues, and keeps its exit code without stderr',
+  { skip },
+  async (t) => {
+    const machine = await Machine.create(t);
+    const command = `${process.execPath} ${COMMAND}`;
+    const code = "console.error('put', (await put(1, 1)).ok)";
+    const node = await machine.startShell(`${command} node 1 --cluster-size 1 --json --eval "${code}" > ${FULL}`).ended;
+    assert.match(node.stderr, /^quorate: Cannot write to stdout: ENOSPC.*\nput true$/m);
+    assert.equal(node.status, 1);
+    assert.equal((await machine.startShell(`${command} node one 2> ${FULL}`).ended).status, 2);
+  },
+);

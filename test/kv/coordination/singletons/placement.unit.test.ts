@@ -22,7 +22,7 @@ test('by default, singletons are spread evenly', () =>
     for (const { quorate } of nodes) assert.ok(placed.filter((node) => node === quorate.node.name).length >= 8);
   }));
 
-test('singletons that start at the same time are spread too', () =>
+test('singletons that start at the same time are spread evenly', () =>
   simulate({ nodes: 2 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await Paxtor.whereis(Paxtor.name('makes one node more loaded', Where));
@@ -32,12 +32,12 @@ test('singletons that start at the same time are spread too', () =>
     }),
   ));
 
-test("'local' chooses the node of the first caller", () =>
+test("placement 'local' chooses the node of the first caller", () =>
   simulate({}, async ({ nodes: [, n2] }) => {
     assert.deepEqual(new Set(await place(n2, { placement: 'local' })), new Set(['n2@127.0.0.1']));
   }));
 
-test("'hash' chooses the same node for every caller", () =>
+test("placement 'hash' chooses the same node for every caller", () =>
   simulate({}, async (cluster) => {
     const options = { placement: 'hash', idleMs: 100 } as const;
     const placed = await place(cluster.nodes[0], options);
@@ -47,7 +47,7 @@ test("'hash' chooses the same node for every caller", () =>
     assert.deepEqual(await place(cluster.nodes[1], options), placed);
   }));
 
-test('a function must choose one of the nodes that it is given', () =>
+test('a placement function must choose one of the nodes that it is given', () =>
   simulate({}, async ({ nodes: [n1] }) => {
     await assert.rejects(place(n1, { placement: () => 'nowhere' }), { code: 'invalid_value' });
     const placed = await place(n1, { placement: (nodes, key) => nodes[(key as number) % 3] as string });

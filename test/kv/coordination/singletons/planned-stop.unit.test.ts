@@ -1,4 +1,7 @@
-/** A singleton that is moved, or whose node or supervisor stops, finishes its call. Its successor gets the others. */
+/**
+ * A singleton that is moved, or whose node or supervisor stops, finishes its current call. Its successor receives the
+ * waiting calls.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
@@ -85,7 +88,7 @@ test('while its node stops, every call of the other nodes is handled exactly onc
     await writeDuring(cluster, ['n1', 'n2'], () => cluster.advance(100).then(() => cluster.stop('n3')));
   }));
 
-/** Each starts the singleton on n1, and returns the function that makes it leave. */
+/** Each function starts the singleton on n1, and returns a function that makes the singleton leave n1. */
 const DEPARTURES: Record<string, (cluster: TestCluster) => Promise<() => Promise<unknown>>> = {
   'it is moved': async ({ nodes: [n1] }) => {
     await n1.run(() => Paxtor.whereis(diary));

@@ -25,7 +25,7 @@ class Slow extends GenServer<null, Call<number, Pid>> {
   }
 }
 
-/** Calls that many singletons from n1, one at a time. */
+/** Calls `count` singletons from n1, one at a time. */
 function callAll(cluster: TestCluster, count: number, options: SingletonOptions = {}): Promise<Pid[]> {
   return cluster.nodes[0].run(async () => {
     const pids = [];

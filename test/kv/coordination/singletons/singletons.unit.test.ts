@@ -39,7 +39,7 @@ function counterOf(key: string): ViaName {
   return Paxtor.name(tuple(atom('counter'), key), Counter.childSpec({ key }));
 }
 
-test('a name starts nothing; the first use does, once, and every node reaches the same process', async () => {
+test('the first use of a name starts the singleton once, and every node reaches the same process', async () => {
   const key = newKey();
   const name = counterOf(key);
   for (const n of [1, 2, 3]) assert.equal(await on(n, () => Paxtor.lookup(name)), undefined);
@@ -54,7 +54,7 @@ test('a name starts nothing; the first use does, once, and every node reaches th
   }
 });
 
-test('when it has ended the next use starts it again, with a higher token', async () => {
+test('after a singleton has exited, the next use starts it again with a higher token', async () => {
   const key = newKey();
   const name = counterOf(key);
   const tokens: number[] = [];
@@ -75,7 +75,7 @@ test('when it has ended the next use starts it again, with a higher token', asyn
   assert.equal(new Set(tokens).size, 3);
 });
 
-test('a process that has just seen the exit gets the next instance', async () => {
+test('a process that has just seen a singleton exit gets the next instance', async () => {
   const name = counterOf(newKey());
   for (const n of [1, 2, 3]) {
     await on(n, async (self) => {
@@ -125,7 +125,7 @@ test('a failed init rejects all waiting calls, and the next call tries again', a
   assert.equal(await on(3, () => Counter.call(Paxtor.name(key, Counter.childSpec({ key })), 'get')), 0);
 });
 
-test('when its node dies the next use starts it on another', async () => {
+test('when the node of a singleton dies, the next use starts it on another node', async () => {
   const key = newKey();
   const name = Paxtor.name(key, Counter.childSpec({ key }), { placement: (names) => names.at(-1) as string });
   const pid = await on(1, () => Paxtor.whereis(name));

@@ -1,4 +1,4 @@
-/** Instances in Postgres mode that are OS processes. Different machines are network namespaces here. */
+/** Connections between OS processes in Postgres mode. Network namespaces stand in for different machines. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { withLock } from '../../../../kv/index.ts';
@@ -15,7 +15,7 @@ import { startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutPostgres() || skipWithoutNamespaces();
 
-/** The first instance runs the singleton. Both reach the database through its Unix socket. */
+/** Starts two instances, of which the first runs the singleton. Both reach the database through its Unix socket. */
 async function startTwo(t: TestContext, more: Readonly<Record<string, string>>): Promise<[Journal, Program, Program]> {
   const [server, network, journal] = [
     await PostgresServer.start(t),
@@ -41,7 +41,8 @@ test('without listen everything works except calls to another machine, which fai
   assert.deepEqual(new Set(of('error')), new Set(['noconnection']));
   for (const { value } of journal.entries('ready')) assert.match(String(value), /@127\.0\.0\.1$/);
 
-  // The namespaces share their process ids, as two machines may seem to. Without a link that proves nothing.
+  // The namespaces share their OS process IDs, as two machines may appear to. Without a connection between the nodes, a
+  // missing OS process therefore does not prove that the holder is dead.
   const killedMs = Date.now();
   first.kill();
   await journal.untilWorking([second.child.pid]);
@@ -72,7 +73,7 @@ test('without listen, calls to an actor or a singleton on another machine say wh
 });
 
 test(
-  'a killed holder with an explicit name keeps its lock for the lease',
+  'a killed holder with an explicit name keeps its lock until its lease expires',
   { skip: skipWithoutPostgres() },
   async (t) => {
     const server = await PostgresServer.start(t);
@@ -91,7 +92,7 @@ test(
   },
 );
 
-test('with listen the instances link, with the cookie from the database', { skip }, async (t) => {
+test('with listen, the instances connect with the cookie from the database', { skip }, async (t) => {
   const [journal, first, second] = await startTwo(t, { QUORATE_LISTEN: ':4370' });
   await journal.untilWorking([first.child.pid, second.child.pid]);
   assert.deepEqual(new Set(journal.entries('answer').map(({ value }) => value)), new Set([first.child.pid]));

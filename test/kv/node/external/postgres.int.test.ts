@@ -13,7 +13,7 @@ import { describeExternalStore, startInstances, type Instance } from './store.ts
 const skip = skipWithoutPostgres();
 const server = skip === false ? await PostgresServer.start(WHOLE_FILE) : (null as never);
 
-/** Resolves when the lock is held, which it stays until it is lost or the node stops. */
+/** Acquires a lock and keeps it until it is lost or the node stops. Resolves when the lock is held. */
 function hold(on: Instance): Promise<Hold> {
   return new Promise((resolve) => {
     const keep = (lock: Hold): Promise<unknown> => (
@@ -26,7 +26,7 @@ function hold(on: Instance): Promise<Hold> {
 
 if (skip === false) describeExternalStore('Postgres mode', { postgres: server.url });
 
-test('a restart of the database costs no lock, and requests wait for it', { skip }, async (t) => {
+test('locks survive a restart of the database, and requests wait for the restart', { skip }, async (t) => {
   const own = await PostgresServer.start(t);
   const [a] = (await startInstances(t, 1, { postgres: own.url })) as [Instance];
   const lock = await hold(a);
@@ -48,7 +48,7 @@ test('a restart of the database costs no lock, and requests wait for it', { skip
 });
 
 test(
-  'when the database goes back in time, holders lose their locks and tokens keep increasing',
+  'when the database is restored from a backup, holders lose their locks and tokens keep increasing',
   { skip },
   async (t) => {
     const own = await PostgresServer.start(t);
@@ -80,7 +80,7 @@ test('an idle instance makes at most four round trips a second', { skip }, async
   assert.ok(performance.now() - startedMs >= 2000);
 });
 
-test('a user who may not create tables can use those of a migration', { skip }, async (t) => {
+test('a user who may not create tables can use the tables that a migration created', { skip }, async (t) => {
   await server.query('CREATE SCHEMA migrated; CREATE USER app; ALTER USER app SET search_path = migrated');
   await server.query(`SET search_path = migrated; ${POSTGRES_SCHEMA} GRANT USAGE ON SCHEMA migrated TO app;
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA migrated TO app;

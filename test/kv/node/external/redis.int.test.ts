@@ -14,7 +14,7 @@ const redis = skip === false ? urlsOf(await startServers(WHOLE_FILE)) : [];
 
 if (skip === false) describeExternalStore('Redis mode', { redis });
 
-test('the first start logs one line, and a refused change of servers keeps its code', { skip }, async (t) => {
+test('the first start logs one line, and a rejected change of servers keeps its error code', { skip }, async (t) => {
   const [a] = (await startInstances(t, 1, { redis })) as [Instance];
   await a(() => kv.set('key', 1));
   await assert.rejects(
@@ -66,7 +66,7 @@ test('startQuorate rejects a server that could lose writes', { skip }, async (t)
   await assert.rejects(started, errorWith('redis_settings', { address: unsafe.url, option: 'appendfsync' }));
 });
 
-test('a burst of large values is sent a few at a time, which leaves room for lease renewals', { skip }, async (t) => {
+test('a burst of large values is sent a few at a time, so that lease renewals are not delayed', { skip }, async (t) => {
   const servers = await startServers(t);
   const [a] = (await startInstances(t, 1, { redis: urlsOf(servers), namespace: 'burst' })) as [Instance];
   const keys = Array.from({ length: 20 }, (_, i) => `large ${i}`);

@@ -55,7 +55,7 @@ class Idle extends GenServer<null> {
 
 const idle = ({ quorate }: Instance): Pid => quorate.node.spawn(async (self) => void (await self.receive()));
 
-/** Watches until the test ends. */
+/** Returns an array that collects the events of a watch until the test ends. */
 function collect({ quorate }: Instance, what: unknown): string[] {
   const events: string[] = [];
   const describeEvent = (event: WatchEvent): string =>
@@ -110,7 +110,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(events, ['w:1=1', 'w:1=2', 'erased w:1', 'w:2=3', 'erased w:2']);
   },
 
-  async 'a key ends with its process, also after another instance has updated it'(a, b) {
+  async 'an ephemeral key is removed when its process exits, even after another instance has updated it'(a, b) {
     const pid = idle(a);
     await a(() => kv.set('bound', 1, { pid }));
     await b(() => kv.set('bound', 2));
@@ -119,7 +119,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     await until(async () => (await b(() => kv.get('bound'))) === null);
   },
 
-  async 'a key ends with its process, also after its bucket has restarted'(a, b) {
+  async 'an ephemeral key is removed when its process exits, even after its bucket has restarted'(a, b) {
     const options = { bucket: 'Restarted' };
     const unswept = { ...options, sweepTimes: { collectAfterMs: 1e6, settleAfterMs: 1e6 } };
     const pid = idle(a);
@@ -136,7 +136,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     });
   },
 
-  async 'keys that are bound to an instance end with its lease'(a, b) {
+  async 'keys that are bound to an instance are removed when its lease expires'(a, b) {
     await a(() =>
       Promise.all([kv.set('of node', 1, { node: a.quorate.node.name }), kv.set('of pid', 1, { pid: idle(a) })]),
     );
@@ -152,7 +152,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(await b(() => PaxosKV.keys()), []);
   },
 
-  async 'lifetimes that cannot be kept are refused'(a, b) {
+  async 'lifetimes that the backend cannot enforce are rejected'(a, b) {
     await a(() => kv.set('other', 1));
     for (const options of [{ pid: idle(b) }, { node: b.quorate.node.name }, { key: 'other' }])
       await assert.rejects(

@@ -22,7 +22,7 @@ import { temporaryDirectory } from '../../../kit/directories.ts';
 import { hasReason, LogRecorder } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
 
-/** Calls with equal options would return the same node. */
+/** Each start uses a different value, because calls with equal options would return the same node. */
 let leaseMs = 60_000;
 
 class Application {
@@ -225,7 +225,7 @@ test('a node whose port is taken before it listens starts on another port', asyn
   assert.notEqual(addressInName(node.name)?.port, taken);
 });
 
-test('only the node that rejects a cookie logs it, because the other cannot tell that from a stop', async (t) => {
+test('only the node that rejects a cookie logs it, because its peer cannot distinguish that from a shutdown', async (t) => {
   const application = new Application(t);
   const voter = await application.start();
   const stranger = await application.start({ cookie: 'another' });

@@ -1,3 +1,4 @@
+/** How a node in Paxos mode derives its own name from `peers`, `listen` and the addresses of its machine. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -44,7 +45,7 @@ test('a node takes the entry whose host resolves to an address of its machine', 
   assert.deepEqual(await namesOn(host, list('n1@a', 'n2@b')), ['n2@b']);
 });
 
-test('listen selects among the entries of one machine, and a port outside of the list joins', async () => {
+test('listen selects among the entries of one machine, and a port that is not listed gives a new name', async () => {
   const peers = ['127.0.0.1:7000', '127.0.0.1:7001', '127.0.0.2:7001'];
   assert.deepEqual(await possibleNames({ peers, listen: { port: 7000 } }), list('127.0.0.1:7000'));
   assert.deepEqual(await possibleNames({ peers, listen: { host: '127.0.0.2' } }), list('127.0.0.2:7001'));
@@ -72,7 +73,7 @@ test('a pod recognizes its entry by its host name while DNS has no address for i
   await assert.rejects(namesOn(machine(), list('app-1.east', 'app-1.west')), UNKNOWN);
 });
 
-test('a node waits for DNS to learn its name, in a list and in a lookup', async () => {
+test('a node waits until DNS knows its name, both with a list of peers and with a lookup', async () => {
   let questions = 0;
   const resolve = async (host: string): Promise<string[]> =>
     host === 'a' ? ['10.0.0.1'] : ++questions > 1 ? ['10.0.0.2'] : [];
@@ -81,7 +82,7 @@ test('a node waits for DNS to learn its name, in a list and in a lookup', async 
   assert.deepEqual(await namesOn(machine({}, { resolve }), async () => answers.shift() ?? [], 60_000), list('b'));
 });
 
-test('without an answer, only a node with a lookup and a single address can tell its name', async () => {
+test('when DNS fails, only a node with a lookup and a single address can determine its name', async () => {
   const failing = (): Promise<string[]> => Promise.reject(new Error('ENOTFOUND'));
   assert.deepEqual(await namesOn(machine(), failing), list('10.0.0.2'));
   await assert.rejects(namesOn(machine({}, { addresses: () => ['10.0.0.2', '172.17.0.1'] }), failing), UNKNOWN);

@@ -1,3 +1,4 @@
+/** How options and environment variables select the deployment mode and the data directory of local mode. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -72,7 +73,7 @@ test('local mode is refused on a hosting platform unless it is explicit or in me
   }
 });
 
-test('any other container gets one warning, and a directory with other files gets no .gitignore', async (t) => {
+test('a container on an unknown platform gets one warning, and a directory with other files gets no .gitignore', async (t) => {
   const dataDir = temporaryDirectory(t);
   writeFileSync(join(dataDir, 'notes'), '');
   assert.deepEqual((await plan({ dataDir }, { container: 'podman' })).warnings, [{ code: 'local_in_container' }]);

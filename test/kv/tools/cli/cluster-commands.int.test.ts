@@ -1,4 +1,4 @@
-/** Commands that ask a running cluster: its status, another size, another member, and the last resort. */
+/** The commands that act on a running cluster: `status`, `resize`, `replace` and `force-reset`. */
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -37,7 +37,7 @@ async function startThree(machine: Machine): Promise<RunningCommand[]> {
   return nodes;
 }
 
-test('status shows members, epochs and what is waited for, to people and as JSON; resize works from the command line', async (context) => {
+test('status prints members, epoch and conditions as text and as JSON, and resize changes the cluster size', async (context) => {
   const machine = await Machine.create(context);
   const nodes = await startThree(machine);
   const status = await untilStatus(machine, 1, ({ waits }) => waits.length === 0);
@@ -63,7 +63,7 @@ test('status shows members, epochs and what is waited for, to people and as JSON
   assert.match(refused.stderr, /Start /);
 });
 
-test('a resize that is interrupted is wanted no more; until then it says what it waits for', async (context) => {
+test('resize prints what it waits for, and withdraws its request when it is interrupted', async (context) => {
   const machine = await Machine.create(context);
   await startThree(machine);
   const resize = machine.start(['resize', '2', '--wait', '600000']);
@@ -72,7 +72,7 @@ test('a resize that is interrupted is wanted no more; until then it says what it
   assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
 });
 
-test('a resize goes on at another member when the one that was asked is the one to stop', async (context) => {
+test('resize continues on another member when the member that it contacted stops', async (context) => {
   const machine = await Machine.create(context);
   const [asked] = await startThree(machine);
   const resize = machine.start(['resize', '2', '--json', '--name', 'n1@127.0.0.1']);
@@ -84,7 +84,7 @@ test('a resize goes on at another member when the one that was asked is the one 
 });
 
 test(
-  'two members are lost for good: the status says what helps, and force-reset goes on with what the third holds',
+  'after two of three members are lost, status reports no_quorum and force-reset recovers the keys of the third',
   { skip: unlessSoak },
   async (context) => {
     const machine = await Machine.create(context);
@@ -116,7 +116,7 @@ test(
   },
 );
 
-test('where no node runs, or it has another cookie, asking ends with a line that says so', async (context) => {
+test('status fails with a specific exit code if no node runs, or if the cookie is missing or wrong', async (context) => {
   const machine = await Machine.create(context);
   const nobody = await machine.run(['status']);
   assert.equal(nobody.status, EXIT_CODES.unreachable.code);
@@ -132,7 +132,7 @@ test('where no node runs, or it has another cookie, asking ends with a line that
   assert.equal(gone.status, EXIT_CODES.unreachable.code);
 });
 
-test('a program is found by its own data directory, and by its variables', async (context) => {
+test('status finds an application through --data-dir or through environment variables', async (context) => {
   const machine = await Machine.create(context);
   const dataDir = join(machine.folder, 'apps', 'one');
   const options = { name: 'app@127.0.0.1', cookie: 'secret', clusterSize: 1, epmd: { port: machine.epmdPort } };
@@ -149,16 +149,17 @@ test('a program is found by its own data directory, and by its variables', async
     assert.match(stdout, /seen by app@127\.0\.0\.1/, stderr);
 });
 
-test('a node that is paused is not taken for one that has to be started', async (context) => {
+test('status distinguishes a paused node from a node that is not running', async (context) => {
   const machine = await Machine.create(context);
-  await machine.start(['node', '2', '--no-repl']).until(/quorum:no/); // it serves the EPMD
+  // The first node serves as EPMD, so it must not be paused.
+  await machine.start(['node', '2', '--no-repl']).until(/quorum:no/);
   const node = machine.start(['node', '1', '--no-repl']);
   await node.until(/quorum:/);
   node.kill('SIGSTOP');
   assert.match((await machine.run(['status', '--name', 'n1@127.0.0.1'])).stderr, /paused/);
 });
 
-test('status reports a broken connection between two members that the asked one reaches, once', async (context) => {
+test('status reports a broken connection between two other members once', async (context) => {
   const machine = await Machine.create(context);
   const common = { cookie: 'secret', epmd: { port: machine.epmdPort }, threads: 0, logger: false } as const;
   const start = (n: number): Promise<Quorate> =>
@@ -174,9 +175,10 @@ test('status reports a broken connection between two members that the asked one 
   await until(says(cut), undefined, SETTLED_MS);
 });
 
-test('a member that is paused does not keep status from telling what another knows', async (context) => {
+test('a paused member does not prevent status from printing the view of another member', async (context) => {
   const machine = await Machine.create(context);
-  await machine.start(['node', '1', '--no-repl']).until(/quorum:no/); // it serves the EPMD
+  // The first node serves as EPMD, so it must not be paused.
+  await machine.start(['node', '1', '--no-repl']).until(/quorum:no/);
   const others = [2, 3].map((number) => machine.start(['node', String(number), '--no-repl']));
   await untilStatus(machine, 1, ({ connected, waits }) => connected === 3 && waits.length === 0);
   others[1]?.kill('SIGSTOP');

@@ -1,7 +1,4 @@
-/**
- * Runs the `quorate` command as a process of the operating system, with a port mapper port and a home folder of its
- * own.
- */
+/** Runs the `quorate` command as an OS process, with its own EPMD port and state directory. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -13,7 +10,7 @@ import { COMMAND } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import type { Owner } from '../../../kit/programs.ts';
 
-/** Far more than anything takes, also on a busy machine. */
+/** Long enough for any step, even on a busy machine. */
 const PATIENCE_MS = 180_000;
 
 export interface Ended {
@@ -22,7 +19,7 @@ export interface Ended {
   readonly stderr: string;
 }
 
-/** A machine of its own, as far as the command can see. Gone when the test ends, with all that runs on it. */
+/** An isolated environment for commands. When the test ends, its processes are killed and its files are removed. */
 export class Machine {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'quorate-cli-'));
   readonly epmdPort: number;
@@ -42,12 +39,12 @@ export class Machine {
     return this.#spawn(process.execPath, [program, ...args], false, this.folder);
   }
 
-  /** As a person does it in a clone of the repository. */
+  /** Runs `npm start`, as a user does in a clone of the repository. */
   startByNpm(args: readonly string[]): RunningCommand {
     return this.#spawn('npm', ['start', '--silent', '--', ...args]);
   }
 
-  /** A line for the shell. It is a process group of its own: what it starts ends with it. */
+  /** Runs a shell command in its own process group, so that `kill` also reaches its children. */
   startShell(line: string): RunningCommand {
     return this.#spawn('sh', ['-c', line], true);
   }
@@ -68,7 +65,7 @@ export class Machine {
     return command;
   }
 
-  /** Runs a command to its end; its standard input is what is given. */
+  /** Runs a command to completion, with `input` as its stdin. */
   run(args: readonly string[], input = ''): Promise<Ended> {
     const command = this.start(args);
     command.child.stdin?.end(input);
@@ -120,17 +117,18 @@ export class RunningCommand {
       try {
         process.kill(-pid, signal);
       } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error; // all of it has ended
+        // ESRCH means that the whole process group has already exited.
+        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
       }
     }
   }
 
-  /** Both streams, in the order in which they came. */
+  /** Stdout and stderr, in the order of arrival. */
   get output(): string {
     return this.#output;
   }
 
-  /** Resolves when the output, from a given place on, matches; fails with the output when it ends or takes too long. */
+  /** Resolves when the output after the offset `from` matches. Rejects with the output on exit or timeout. */
   async until(pattern: RegExp, from = 0): Promise<RegExpExecArray> {
     const deadline = performance.now() + PATIENCE_MS;
     for (;;) {
@@ -145,7 +143,7 @@ export class RunningCommand {
     }
   }
 
-  /** Types a line and resolves when something that matches has come out after it. */
+  /** Writes a line to stdin, and resolves when the output that follows it matches. */
   async type(line: string, pattern: RegExp): Promise<RegExpExecArray> {
     const from = this.output.length;
     this.child.stdin?.write(`${line}\n`);

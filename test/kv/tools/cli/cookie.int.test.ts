@@ -1,3 +1,4 @@
+/** How the CLI gets the cookie from its arguments, the environment or a file. */
 import assert from 'node:assert/strict';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +21,7 @@ function refuses(fn: () => unknown, words: RegExp): void {
   assert.throws(fn, (error) => error instanceof CommandError && error.exit === 'state' && words.test(error.message));
 }
 
-test('the arguments go before the environment, and its empty variables count as not set', (t) => {
+test('cookie arguments override the environment, and empty variables count as unset', (t) => {
   const file = join(folderFor(t), 'secret');
   writeFileSync(file, 'from-file\n', { mode: 0o444 });
   const environment = { QUORATE_COOKIE: 'from-environment', QUORATE_COOKIE_FILE: file };
@@ -32,7 +33,7 @@ test('the arguments go before the environment, and its empty variables count as 
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE: '', QUORATE_COOKIE_FILE: '' }), null);
 });
 
-test('a given file that others can write, or that is not there, is refused', (t) => {
+test('a cookie file that is missing or writable by other users is rejected', (t) => {
   const file = join(folderFor(t), 'secret');
   refuses(
     () => givenCookie({ cookie: undefined, cookieFile: file }, {}),
@@ -46,7 +47,7 @@ test('a given file that others can write, or that is not there, is refused', (t)
   );
 });
 
-test('the command takes any cookie that the library takes, as the two lines of openssl rand -base64 64', (t) => {
+test('the CLI accepts the same cookie files as the library, including files with two lines', (t) => {
   const file = join(folderFor(t), 'secret');
   writeFileSync(file, 'first\nsecond\n', { mode: 0o600 });
   const { cookie } = withEnvironment({}, { QUORATE_COOKIE_FILE: file });
@@ -60,11 +61,11 @@ test('the command takes any cookie that the library takes, as the two lines of o
   );
 });
 
-test('a cookie that is given in the place of its file is not shown', () => {
+test('a cookie that is passed instead of a file name does not appear in the error', () => {
   refuses(() => givenCookie({ cookie: undefined, cookieFile: 'k9Zq/41x' }, {}), /^(?!.*k9Zq).*ENOENT/);
 });
 
-test('a file of the environment that cannot be used ends the command as one of the arguments does', (t) => {
+test('an unreadable QUORATE_COOKIE_FILE gives the same exit code as an unreadable --cookie-file', (t) => {
   refuses(
     () => givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: join(folderFor(t), 'none') }),
     /QUORATE_COOKIE_FILE.*ENOENT/,

@@ -1,4 +1,4 @@
-/** Each foreseeable failure of the command: one line that names the remedy, and its exit code. */
+/** Each foreseeable failure of the CLI prints one line that names the remedy, and has its own exit code. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -31,16 +31,16 @@ function assertFailure({ status, stdout, stderr }: Ended, exit: ExitName, words:
   assert.deepEqual({ status, stdout }, { status: EXIT_CODES[exit].code, stdout: '' }, stderr);
   assert.match(complaint, words);
   assert.match(complaint, /^quorate: /);
-  assert.doesNotMatch(stderr, /^\s+at /m, 'no stack');
+  assert.doesNotMatch(stderr, /^\s+at /m, 'stderr must not contain a stack trace');
 }
 
-test('--help prints the usage to stdout and is no failure', async (context) => {
+test('--help prints the usage to stdout and exits with 0', async (context) => {
   const { status, stdout, stderr } = await (await Machine.create(context)).run(['--help']);
   assert.deepEqual([status, stderr], [0, '']);
   assert.match(stdout, /^Usage: quorate \[command\] \[options\]\n/);
 });
 
-test('a reader that has had enough is no failure', async (context) => {
+test('a command exits with 0 if the reader of its stdout closes the pipe', async (context) => {
   const machine = await Machine.create(context);
   for (const args of [['--help'], ['node', '1', '--cluster-size', '1', '--eval', '1']]) {
     const command = machine.start(args);
@@ -56,13 +56,13 @@ test('--version prints the version of the package', async (context) => {
   assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
 });
 
-test('wrong arguments end with 2 before anything has started', async (context) => {
+test('invalid arguments exit with 2 before anything has started', async (context) => {
   const machine = await Machine.create(context);
   assertFailure(await machine.run(['node', 'one']), 'usage', /node number.*see --help/);
   assertFailure(await machine.run(['node', '1', '--clustersize', '3']), 'usage', /Unknown option '--clustersize'/);
 });
 
-test('a port that another program listens on ends with 3', async (context) => {
+test('a port that is in use gives exit code 3', async (context) => {
   const machine = await Machine.create(context);
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
@@ -72,38 +72,38 @@ test('a port that another program listens on ends with 3', async (context) => {
   assertFailure(ended, 'portInUse', new RegExp(`127.0.0.1:${port}`));
 });
 
-test('an address that this machine has not is no bug', async (context) => {
+test('a listen address that the machine does not have is a usage error', async (context) => {
   const machine = await Machine.create(context);
   assertFailure(await machine.run(['node', '1', '--listen', '192.0.2.1', '--eval', '1']), 'usage', /192\.0\.2\.1/);
 });
 
-test('nor is a certificate that is none', async (context) => {
+test('an invalid certificate is a usage error', async (context) => {
   const machine = await Machine.create(context);
   const variables = 'QUORATE_TLS_CERT=x QUORATE_TLS_KEY=x QUORATE_TLS_CA=x';
   assertFailure(await inShell(machine, `${variables} QUORATE node 1 --eval 1`), 'usage', /cert/);
 });
 
-test('a name that a running node has ends with 4', async (context) => {
+test('the name of a running node gives exit code 4', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
   await first.until(/node_started: n1@/);
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'nameTaken', /n1@127\.0\.0\.1/);
-  // With a data directory of its own only the port mapper knows that the name is taken.
+  // With a separate data directory, only EPMD can detect that the name is taken.
   const elsewhere = ['--data-dir', join(machine.folder, 'elsewhere'), '--eval', '1'];
   assertFailure(await machine.run(['node', '1', ...elsewhere]), 'nameTaken', /n1/);
 });
 
-test('a wrong cookie ends with 5', async (context) => {
+test('a wrong cookie gives exit code 5', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl', '--cookie', 'right']);
   await first.until(/node_started/);
   const ended = await machine.run(['node', '2', '--cookie', 'wrong', '--eval', '1']);
   assertFailure(ended, 'wrongCookie', /n1@127\.0\.0\.1 has a different cookie.*--cookie/);
   first.child.kill('SIGTERM');
-  assert.equal((await first.ended).status, 0, 'the node that was there first served on');
+  assert.equal((await first.ended).status, 0, 'the first node must keep running');
 });
 
-test('a member that comes back goes on, though only a stranger answers under the name of another', async (context) => {
+test('a restarted member keeps running even if the only peer that answers has a different cookie', async (context) => {
   const machine = await Machine.create(context);
   const member = ['--cookie', 'right', '--no-repl'];
   const members = ['1', '2'].map((number) => machine.start(['node', number, ...member]));
@@ -119,7 +119,7 @@ test('a member that comes back goes on, though only a stranger answers under the
   await first.until(/node_ready/);
 });
 
-test('a node whose cookie one of the others takes goes on beside one that has another', async (context) => {
+test('a node keeps running if one peer accepts its cookie and another peer rejects it', async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/node_started/);
   const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
@@ -129,7 +129,7 @@ test('a node whose cookie one of the others takes goes on beside one that has an
 });
 
 test(
-  'asking a node that uses TLS without it says so; an address of IPv6 is a host',
+  'status suggests TLS when the node requires it, and accepts an IPv6 address as the host',
   { skip: skipWithoutOpenssl() },
   async (context) => {
     const machine = await Machine.create(context);
@@ -149,7 +149,7 @@ test(
   },
 );
 
-test('who holds the name of a node that is down gets no proof of the cookie from the command', async (context) => {
+test('a command sends no proof of the cookie to an impostor that has the name of a node', async (context) => {
   const machine = await Machine.create(context);
   const heard: string[] = [];
   const claim = { name: 'n1@127.0.0.1', creation: 9, flags: ourFlags({ hidden: true }), hello: new Uint8Array(0) };
@@ -165,17 +165,17 @@ test('who holds the name of a node that is down gets no proof of the cookie from
   context.after(() => registration.close());
   context.after(() => epmd.close());
   assertFailure(await machine.run(['status', '--name', claim.name, '--cookie', 'secret']), 'unreachable', /n1@/);
-  assert.deepEqual([...new Set(heard)], ['N'], 'its name, and no reply');
+  assert.deepEqual([...new Set(heard)], ['N'], 'the command must send its name but no challenge reply');
 });
 
-test('a data directory that cannot be one ends with 6', async (context) => {
+test('a data directory that is a file gives exit code 6', async (context) => {
   const machine = await Machine.create(context);
   const file = join(machine.folder, 'file');
   writeFileSync(file, '');
   assertFailure(await machine.run(['node', '1', '--data-dir', file, '--eval', '1']), 'state', new RegExp(file));
 });
 
-test('a damaged cookie file ends with 6, and the cookie is readable by its owner only', async (context) => {
+test('the cookie file is readable only by its owner, and an empty cookie file gives exit code 6', async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
   assert.equal((await machine.run(['node', '1', '--data-dir', folder, '--eval', '1', '--wait', '0'])).status, 0);
@@ -190,7 +190,7 @@ function inShell(machine: Machine, line: string): Promise<Ended> {
   return machine.startShell(line.replace(/\bQUORATE\b/, `'${process.execPath}' '${COMMAND}'`)).ended;
 }
 
-test('variables that the command does not go by are named, and wrong ones are no bug', async (context) => {
+test('ignored variables are reported, and invalid variables are usage errors', async (context) => {
   const machine = await Machine.create(context);
   const { stderr } = await inShell(machine, 'QUORATE_STORAGE=disk QUORATE node 1 --eval 1 --wait 0');
   assert.match(stderr, /warn variables_ignored: .*QUORATE_STORAGE/);
@@ -211,7 +211,7 @@ test('a command does not look for a local cluster if the environment selects Pos
 test('a cookie may come through a pipe whose writer is slow', async (context) => {
   const machine = await Machine.create(context);
   const pipe = join(machine.folder, 'pipe');
-  // the writer opens it when the command has, and says nothing for a moment
+  // The writer opens the pipe when the command has opened it, and then waits before it writes.
   const writer = `mkfifo -m 600 '${pipe}'; (sleep 0.2; echo secret) > '${pipe}' &`;
   assertFailure(
     await inShell(machine, `${writer} QUORATE status --cookie-file '${pipe}'`),
@@ -221,7 +221,7 @@ test('a cookie may come through a pipe whose writer is slow', async (context) =>
 });
 
 test(
-  'a user without a home is told what to give, where a folder is needed',
+  'a user without a home directory is asked for --data-dir only if the command needs a directory',
   { skip: skipWithoutMounts() },
   async (context) => {
     const machine = await Machine.create(context);
@@ -236,7 +236,7 @@ test(
 );
 
 test(
-  'who cannot ask for a folder, as without /proc, leaves its lock alone',
+  'reset leaves a directory locked if it cannot check the lock because /proc is missing',
   { skip: skipWithoutMounts() },
   async (context) => {
     const machine = await Machine.create(context);
@@ -250,7 +250,7 @@ test(
   },
 );
 
-test('a node whose cluster service does not answer ends the question with 7', async (context) => {
+test('a node whose cluster service does not answer gives exit code 7', async (context) => {
   const machine = await Machine.create(context);
   const options = { name: 'plain@127.0.0.1', cookie: 'c', threads: 0, epmd: { port: machine.epmdPort } };
   const node = await LocalNode.start(options);
@@ -258,7 +258,7 @@ test('a node whose cluster service does not answer ends the question with 7', as
   assertFailure(await machine.run(['status', '--name', node.name, '--cookie', 'c']), 'unreachable', /does not answer/);
 });
 
-test('an EPMD without room ends with 71', async (context) => {
+test('a full EPMD gives exit code 71', async (context) => {
   const machine = await Machine.create(context);
   const ask = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port: machine.epmdPort } };
   const epmd = await startEpmdServer(ask.transport, ask.env, ask.address);
@@ -267,7 +267,7 @@ test('an EPMD without room ends with 71', async (context) => {
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'systemLimit', /ERL_EPMD_PORT/);
 });
 
-test('an EPMD that has its port and gives no answer is not taken for none', async (context) => {
+test('an EPMD that does not answer is distinguished from an EPMD that is not running', async (context) => {
   const machine = await Machine.create(context);
   const mute = createServer((socket) => socket.resetAndDestroy()).listen(machine.epmdPort, '127.0.0.1');
   context.after(() => mute.close());
@@ -277,7 +277,7 @@ test('an EPMD that has its port and gives no answer is not taken for none', asyn
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'portInUse', /EPMD/);
 });
 
-test('a node that was on disk and is started without, or cannot read its hard state, ends with 6', async (context) => {
+test('switching a node from disk to memory, or an unreadable hard state, gives exit code 6', async (context) => {
   const machine = await Machine.create(context);
   const folder = join(machine.folder, 'own');
   const node = ['node', '1', '--cluster-size', '1', '--data-dir', folder, '--eval', '1'];
@@ -289,12 +289,12 @@ test('a node that was on disk and is started without, or cannot read its hard st
   assertFailure(await machine.run(node), 'state', /EISDIR/);
 });
 
-test('a tour without a temporary folder ends with 6', async (context) => {
+test('a tour without a temporary directory gives exit code 6', async (context) => {
   const { ended } = (await Machine.create(context)).startShell(`TMPDIR=/dev/null ${process.execPath} ${COMMAND} tour`);
   assertFailure({ ...(await ended), stdout: '' }, 'state', /Cannot create a directory .* \/dev\/null .*Set TMPDIR/);
 });
 
-test('a node in a working directory that was removed ends with 2', async (context) => {
+test('a node in a deleted working directory gives exit code 2', async (context) => {
   const line = `cd "$(mktemp -d)" && rmdir "$PWD" && ${process.execPath} ${COMMAND} node 1 --cluster-size 1 --eval 1`;
   assertFailure(
     await (await Machine.create(context)).startShell(line).ended,

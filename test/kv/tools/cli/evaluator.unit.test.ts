@@ -1,3 +1,4 @@
+/** The evaluator that runs the code of the REPL, of `--eval` and of piped input. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Evaluator } from '../../../../kv/tools/cli/evaluator.ts';
@@ -35,7 +36,7 @@ const failure = async (code: string): Promise<string> => {
   return evaluation.kind === 'error' ? String(evaluation.error) : '';
 };
 
-test('code is an expression, an object, or statements; await works at the top; declarations last', async () => {
+test('the evaluator accepts expressions, objects, statements and top-level await, and keeps declarations', async () => {
   assert.equal(await value('1 + 1'), 2);
   assert.deepEqual(await value('{ a: 1 }'), { a: 1 });
   assert.equal(await value('const x = await later(20); x + 1'), 21);
@@ -43,19 +44,19 @@ test('code is an expression, an object, or statements; await works at the top; d
   assert.equal(await value('function twice(n) {\n  return 2 * n;\n}\ntwice(x)'), 40);
 });
 
-test('a promise is awaited also without await, and its error is the result', async () => {
+test('a resulting promise is awaited automatically, and its rejection is reported as an error', async () => {
   assert.equal(await value('later(3)'), 3);
   assert.equal(await value('const kept = later(4); 0'), 0);
   assert.equal(await value('kept'), 4);
   assert.equal(await failure('Promise.reject(new Error("rejected"))'), 'Error: rejected');
 });
 
-test('the beginning of something longer is incomplete, nonsense is an error', async () => {
+test('an unfinished statement is incomplete, and invalid syntax is an error', async () => {
   assert.equal((await evaluator.evaluate('function f() {')).kind, 'incomplete');
   assert.match(await failure('}{'), /SyntaxError/);
 });
 
-test('whatever way it is thrown, an error is the result, and the next code runs', async () => {
+test('every kind of throw or rejection is reported as an error, and later code still runs', async () => {
   assert.equal(await failure('throw new Error("at once")'), 'Error: at once');
   assert.equal(await failure('await later(1); throw new Error("after await")'), 'Error: after await');
   assert.equal(await failure('await Promise.reject(new Error("rejected"))'), 'Error: rejected');
@@ -65,22 +66,22 @@ test('whatever way it is thrown, an error is the result, and the next code runs'
   assert.equal(await value('"still here"'), 'still here');
 });
 
-test('code begins where the options say', async () => assert.equal(await value('depth()'), 1));
+test('code runs inside the runInside option', async () => assert.equal(await value('depth()'), 1));
 
-test('an error that arrives between two pieces of code is stray', async () => {
+test('an error that is thrown between two evaluations goes to onStrayError', async () => {
   const arrived = new Promise<void>((resolve) => (strayArrived = resolve));
   await value('setTimeout(() => { throw new Error("late"); }, 1); 0');
   await arrived;
   assert.deepEqual(stray.map(String), ['Error: late']);
 });
 
-test('also while a later piece runs, which goes on', async () => {
+test('an error from an earlier evaluation goes to onStrayError and does not affect the current evaluation', async () => {
   await value('let goOn; setTimeout(() => { setImmediate(goOn, "own"); throw new Error("earlier"); }, 1); 0');
   assert.equal(await value('await new Promise((resolve) => (goOn = resolve))'), 'own');
   assert.equal(String(stray.at(-1)), 'Error: earlier');
 });
 
-test('a piece that its own timer has ended does not answer for the next', async () => {
+test('an evaluation that failed through its own timer does not provide the result of the next evaluation', async () => {
   await failure('setTimeout(() => { throw new Error("own"); }, 1); await new Promise((resolve) => (goOn = resolve))');
   assert.equal(await value('goOn("second"); await new Promise((resolve) => setImmediate(resolve, "third"))'), 'third');
 });

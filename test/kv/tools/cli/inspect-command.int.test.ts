@@ -1,4 +1,4 @@
-/** `tree()`, `ps()` and `info(pid)` as a person types them into the REPL of a node. */
+/** `tree()`, `ps()` and `info(pid)` in the REPL of a node that runs as an OS process. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Machine } from './command.ts';

@@ -1,4 +1,4 @@
-/** What `ps()`, `tree()` and `info(pid)` show of a node with servers on two threads. */
+/** The output of `ps()`, `tree()` and `info(pid)` for a node with servers on two threads. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { inspect } from 'node:util';
@@ -25,7 +25,7 @@ before(async () => {
 });
 after(() => node.stop());
 
-test('tree() shows supervisors with their children, in the order of start, across threads', async () => {
+test('tree() shows supervisors with their children, in start order and across threads', async () => {
   const text = inspect(await looking.tree()).replaceAll(/#Pid<[^>]*>/g, '#');
   assert.equal(
     text,
@@ -39,13 +39,13 @@ test('tree() shows supervisors with their children, in the order of start, acros
   assert.deepEqual((await looking.tree('far_tree')).lines.length, 2);
 });
 
-test('a child that has ended is shown as stopped', async () => {
+test('tree() shows a terminated child as stopped', async () => {
   await node.run((self) => Supervisor.terminateChild(root, 'near', { self }));
   assert.match((await looking.tree()).toString(), /near: stopped/);
   await node.run((self) => Supervisor.restartChild(root, 'near', { self }));
 });
 
-test('ps() lists every thread with name, class and length of the mailbox', async () => {
+test('ps() lists the processes of every thread with their name, class and mailbox size', async () => {
   const near = node.whereis('near') as Pid;
   await node.run(async (self) => {
     await suspend(near, { self });
@@ -59,7 +59,7 @@ test('ps() lists every thread with name, class and length of the mailbox', async
   assert.match((await looking.tree()).toString(), /near #Pid<[^>]*> \(2 messages\)/);
 });
 
-test('info(pid) has the links, the messages, the thread and the state of a server', async () => {
+test('info(pid) returns the messages, the thread and the state of a server', async () => {
   const near = await looking.info('near');
   assert.deepEqual([near?.thread, near?.messages, near?.state, near?.kind], [0, ['one', 'two'], 3, 'server']);
   const [child] = await node.run((self) => Supervisor.whichChildren('far_tree', { self }));
@@ -68,7 +68,7 @@ test('info(pid) has the links, the messages, the thread and the state of a serve
   await assert.rejects(async () => looking.info('nobody'), { code: 'badarg' });
 });
 
-test('a name does not bring control characters to the terminal', async () => {
+test('ps() does not print the control characters in a process name', async () => {
   const text = await node.run(async (self) => {
     self.register('red\u001b[31m');
     return String(await looking.ps());

@@ -1,4 +1,7 @@
-/** In a program of its own, since it sends itself the signal. */
+/**
+ * Ctrl-C and the history file in the REPL. These tests have their own file because they send SIGINT to their own OS
+ * process.
+ */
 import assert from 'node:assert/strict';
 import { chmodSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,22 +12,22 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { runTerminal } from '../../../../kv/tools/cli/terminal.ts';
 import { until } from '../../../kit/wait.ts';
 
-test('Ctrl-C ends an endless loop in the shell, and not the node, which listens for it too', async () => {
+test('Ctrl-C interrupts an endless loop in the REPL without reaching the SIGINT handler of the node', async () => {
   let [printed, stops] = ['', 0];
   process.on('SIGINT', () => (stops += 1));
   const [input, output] = [new PassThrough(), new PassThrough().on('data', (text) => (printed += String(text)))];
   const session = { name: 'n1', bindings: {}, historyFile: '', runInside: (fn: () => void) => fn() };
   const ended = runTerminal({ session, input, output, signal: new AbortController().signal, onShow: () => undefined });
   input.write("process.kill(process.pid, 'SIGINT'); for (const end = Date.now() + 20000; Date.now() < end; );\n");
-  await until(() => printed.includes('interrupted'), 'the loop to be ended');
+  await until(() => printed.includes('interrupted'), 'the loop to be interrupted');
   input.write('6000 * 7\n');
-  await until(() => printed.includes('42000'), 'the shell to go on');
+  await until(() => printed.includes('42000'), 'the REPL to continue');
   input.end();
   await ended;
   assert.equal(stops, 0);
 });
 
-test('Ctrl-C ends a loop that awaits what the package answers', async () => {
+test('Ctrl-C interrupts a loop that awaits calls to the library', async () => {
   let [printed, asked] = ['', 0];
   const input = new PassThrough();
   const output = Object.assign(new PassThrough(), { isTTY: true }).on('data', (text) => (printed += String(text)));
@@ -34,16 +37,16 @@ test('Ctrl-C ends a loop that awaits what the package answers', async () => {
   input.write('while (await Store.get());\n');
   await until(() => asked > 10);
   input.write('\x03');
-  await until(() => printed.includes('interrupted'), 'the loop to be left');
+  await until(() => printed.includes('interrupted'), 'the loop to be interrupted');
   const before = asked;
   input.write('await Store.get() && await Store.get() && 6000 * 7\n');
-  await until(() => printed.includes('42000'), 'the shell to go on');
+  await until(() => printed.includes('42000'), 'the REPL to continue');
   assert.equal(asked, before + 2);
   input.end();
   await ended;
 });
 
-test('no history is kept where another user could put a link in its place', async (t) => {
+test('the history is disabled in a directory where another user could replace it with a link', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const session = { name: 'n1', bindings: {}, historyFile: join(folder, 'h'), runInside: (fn: () => void) => fn() };

@@ -1,4 +1,4 @@
-/** The commands beside an application that runs in local mode. */
+/** The CLI commands next to an application that runs in local mode. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

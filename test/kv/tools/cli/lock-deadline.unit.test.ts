@@ -12,7 +12,10 @@ interface Moment {
   readonly remainingMs?: number;
 }
 
-/** The lease is 5 s, and the hold has 4 s left at the start. Returns null if the child was not signalled. */
+/**
+ * Returns the child's grace period at that moment, or null if the child was not signaled. The lease is 5 s, and the
+ * hold has 4 s left at the start.
+ */
 function graceAt({ afterMs, systemMs = afterMs, remainingMs }: Moment): number | null {
   let [isLater, poll] = [false, (): void => undefined];
   const graces: number[] = [];

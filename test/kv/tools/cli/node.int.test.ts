@@ -1,4 +1,4 @@
-/** Single nodes as a person starts them: in terminals of their own, with code given, piped or typed. */
+/** `quorate node`, with code that is passed by `--eval`, piped in, or typed into the REPL. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Machine } from './command.ts';
@@ -11,14 +11,14 @@ test('code that is piped in is run, its result printed, and the node stops', asy
   assert.deepEqual([status, stdout], [0, '{ ok: true, value: 1 }\n']);
 });
 
-test('without quorum code runs after the wait, and says so', async (context) => {
+test('without a quorum, code runs after --wait has elapsed and gets no_quorum', async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout } = await machine.run(['node', '1', '--wait', '50', '--eval', 'await put("apple", 1)']);
   assert.equal(status, 0);
   assert.match(stdout, /ok: false,\s+error: 'no_quorum',\s+outcome: 'not-applied'/);
 });
 
-test('code that throws ends with 1 and its error on stderr', async (context) => {
+test('code that throws gives exit code 1 and prints the error to stderr', async (context) => {
   const machine = await Machine.create(context);
   const given = await machine.run(['node', '1', '--wait', '0', '--eval', 'throw new Error("on purpose")']);
   assert.deepEqual([given.status, given.stdout], [1, '']);
@@ -27,13 +27,13 @@ test('code that throws ends with 1 and its error on stderr', async (context) => 
   assert.deepEqual([piped.status, piped.stdout], [1, "'goes on'\n"]);
 });
 
-test('three nodes in three terminals make a cluster; each sees what the others put', async (context) => {
+test('three nodes in three terminals form a cluster and read the puts of one another', async (context) => {
   const machine = await Machine.create(context);
   const nodes = [1, 2, 3].map((number) => machine.start(['node', String(number), '--repl']));
   const [n1, n2, n3] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\] \[cluster:3\/3\]/)));
   await n1.until(/n1@127\.0\.0\.1> /);
-  // Each node learns for itself that the bucket of the new cluster works.
+  // Each node learns separately that the bucket of the new cluster is available.
   await Promise.all(nodes.map((node) => node.type('await waitForBucket(); "up"', /'up'/)));
   await n1.type('await put("apple", "red")', /\{ ok: true, value: 'red' \}/);
   await n2.type('await put("apple", "green")', /\{ ok: true, value: 'red' \}/);
@@ -55,7 +55,7 @@ test('three nodes in three terminals make a cluster; each sees what the others p
   await n1.ended;
 });
 
-test('npm start -- node runs a node, and takes it along when it is stopped', async (context) => {
+test('npm start -- node runs a node, which exits when npm is stopped', async (context) => {
   const machine = await Machine.create(context);
   const npm = machine.startByNpm(['node', '1', '--repl']);
   await npm.until(/n1@127\.0\.0\.1> /);
@@ -65,7 +65,7 @@ test('npm start -- node runs a node, and takes it along when it is stopped', asy
   assert.throws(() => process.kill(Number(pid), 0), /ESRCH/);
 });
 
-test('_ takes the next free number', async (context) => {
+test('node _ takes the next free number', async (context) => {
   const machine = await Machine.create(context);
   for (const number of [1, 2]) {
     const node = machine.start(['node', '_', '--no-repl']);
@@ -75,7 +75,7 @@ test('_ takes the next free number', async (context) => {
   assert.equal(stdout, "'n3@127.0.0.1'\n");
 });
 
-test('a shell process that is ended by a link is replaced', async (context) => {
+test('the shell process is replaced after a link has terminated it', async (context) => {
   const machine = await Machine.create(context);
   const code = [
     'before = self().pid; spawnLink(() => { throw new Error("boom"); }); 0',
@@ -86,7 +86,7 @@ test('a shell process that is ended by a link is replaced', async (context) => {
   assert.equal(stdout, '0\ntrue\nfalse\n');
 });
 
-test('values and errors are shown without the characters that a terminal obeys', async (context) => {
+test('values and errors are printed with terminal control characters escaped', async (context) => {
   const machine = await Machine.create(context);
   const text = `decodeURI('${encodeURI('a\u001B[2J\u001B[30m\u009B\u202E')}')`;
   for (const flags of [[], ['--json']]) {
@@ -114,7 +114,7 @@ test('with --json every event and every result is a line of JSON', async (contex
   ]);
 });
 
-test('a node says that it is ready only when it votes', async (context) => {
+test('a node logs node_ready only when it votes', async (context) => {
   const machine = await Machine.create(context);
   const alone = await machine.run(['node', '1', '--wait', '500', '--eval', '1']);
   assert.match(alone.stderr, /node_started/);

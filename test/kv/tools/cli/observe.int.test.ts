@@ -1,4 +1,4 @@
-/** `quorate observe`: the page beside a program that knows nothing of it. */
+/** `quorate observe` serves the dashboard for a cluster that does not serve one itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
@@ -6,7 +6,7 @@ import type { ClusterAnswer, KeysAnswer } from '../../../../kv/node/dashboard/an
 import { freePort } from '../../../kit/ports.ts';
 import { Machine } from './command.ts';
 
-test('it shows the nodes that run, not itself, until it is interrupted; a port that is taken has its exit code', async (context) => {
+test('observe shows the running nodes but not itself, exits with 0 on SIGINT, and reports a port in use', async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--no-repl', '--cluster-size', '1']);
   await node.until(/\[quorum:yes\]/);

@@ -1,15 +1,16 @@
+/** Parsing of the command line, and the usage text. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { OPTIONS, parseCommand } from '../../../../kv/tools/cli/options.ts';
 import { usage } from '../../../../kv/tools/cli/usage.ts';
 
-test('without arguments it is the tour', () => {
+test('the default command is tour', () => {
   assert.deepEqual(parseCommand([]), { command: 'tour', json: false, repl: undefined });
   assert.deepEqual(parseCommand(['--no-repl', '--json']), { command: 'tour', json: true, repl: false });
 });
 
-test('a node takes its number and its options', () => {
+test('the node command takes a number and its options', () => {
   const args = 'node 2 --eval 1+1 --name a@b --cookie c --cluster-size 5 --peers a@b,c@d --listen ::1 --port 4000';
   assert.deepEqual(parseCommand([...args.split(' '), '--data-dir', 'x y', '--wait', '0', '--json']), {
     command: 'node',
@@ -33,7 +34,7 @@ test('a node takes its number and its options', () => {
   assert.deepEqual(next.command === 'node' && [next.number, next.storage], ['next', 'memory']);
 });
 
-test('help and version win over whatever else is there', () => {
+test('help and --version take precedence over all other arguments', () => {
   assert.deepEqual(parseCommand(['node', '--help']), { command: 'help' });
   assert.deepEqual(parseCommand(['help']), { command: 'help' });
   assert.deepEqual(parseCommand(['--version', 'conquer']), { command: 'version' });

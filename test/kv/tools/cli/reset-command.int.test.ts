@@ -1,3 +1,4 @@
+/** `quorate reset`, which deletes the state in data directories. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,4 @@
+/** Running code that is piped into a node. */
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
@@ -10,7 +11,7 @@ import {
   type Reply,
 } from '../../../../kv/tools/cli/shell.ts';
 
-/** Answers with the code itself; "(" asks for more, "!" throws; each answer takes a while. */
+/** An asynchronous evaluator that returns the code itself. An unclosed "(" is incomplete, and "!" is an error. */
 function createEcho(): { evaluate: Evaluate; seen: string[] } {
   const seen: string[] = [];
   const evaluate = async (code: string): Promise<Reply> => {
@@ -37,7 +38,7 @@ function collect(): Collected {
 
 const never = new AbortController().signal;
 
-test('piped lines run one after the other, each when the one before has settled', async () => {
+test('each piped line runs after the previous line has settled', async () => {
   const { evaluate, seen } = createEcho();
   const [out, err] = [collect(), collect()];
   const well = await runPiped(evaluate, Readable.from(['1\n2\n', '\n3']), {
@@ -49,7 +50,7 @@ test('piped lines run one after the other, each when the one before has settled'
   assert.deepEqual(seen, ['begin 1', 'end 1', 'begin 2', 'end 2', 'begin 3', 'end 3']);
 });
 
-test('a statement over several lines is one; where wanted, a line that is a JSON string is the code in it', async () => {
+test('a statement may span several lines, and with mayBeQuoted a JSON string is run as code', async () => {
   const { evaluate } = createEcho();
   const out = collect();
   const input = Readable.from(['f(1,\n2)\n', `${JSON.stringify('g(\n3)')}\n`]);
@@ -64,7 +65,7 @@ test('a statement over several lines is one; where wanted, a line that is a JSON
   );
 });
 
-test('an error does not stop the lines after it, but is not well', async () => {
+test('an error makes the run fail but does not stop the following lines', async () => {
   const { evaluate } = createEcho();
   const [out, err] = [collect(), collect()];
   const well = await runPiped(evaluate, Readable.from(['!\n2\n']), {
@@ -90,7 +91,7 @@ test('an input that ends in the middle of a statement is an error', async () => 
   assert.equal(await runCode(evaluate, 'f(', createTextOutput(err.stream, err.stream)), false);
 });
 
-test('an input that nobody ends stops when it is told to', async () => {
+test('reading from an input that never ends stops when the signal aborts', async () => {
   const { evaluate } = createEcho();
   const stop = new AbortController();
   const done = runPiped(evaluate, new PassThrough(), {

@@ -1,3 +1,4 @@
+/** The text that `quorate status` prints. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeStatus } from '../../../../kv/tools/cli/status-text.ts';

@@ -1,4 +1,4 @@
-/** The command, for a cluster that asks for certificates. */
+/** The CLI with a cluster that requires TLS certificates. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate } from '../../../../kv/index.ts';
@@ -9,7 +9,7 @@ import { startProgram } from '../../../kit/programs.ts';
 
 const ALONE = { name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null, bootstrap: 'new' } as const;
 
-test('it reaches a node over TLS with the variables that the nodes have', { skip: skipWithoutOpenssl() }, async (t) => {
+test('status reaches a node over TLS with the QUORATE_TLS variables', { skip: skipWithoutOpenssl() }, async (t) => {
   const { folder, nodePaths: tls } = makeCertificates(t);
   const port = await freePort();
   const quorate = await startQuorate({ ...ALONE, tls, logger: false, threads: 0, epmd: { port } });

@@ -1,4 +1,4 @@
-/** The tour as a person runs it, what it leaves behind, and that a step which does not hold is found out. */
+/** The tour passes, detects a failed check, and leaves no files or processes behind. */
 import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { repositoryRoot } from '../../../tooling/repository.ts';
 import { Machine } from './command.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
 
-test('the tour holds in every step, ends with 0 and leaves nothing behind', async (context) => {
+test('the tour passes every check, exits with 0 and leaves no files behind', async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await machine.run([]);
   assert.equal(status, 0, stdout + stderr);
@@ -31,7 +31,7 @@ test('with --json each check is a line of JSON', { skip: unlessSoak }, async (co
   assert.equal(lines.at(-1)?.failed, 0);
 });
 
-/** A program that runs the tour command with other steps. */
+/** Writes a script that runs the tour command with the given steps, and returns its path. */
 function writeTour(folder: string, steps: readonly object[]): string {
   const url = (path: string): string => pathToFileURL(join(repositoryRoot, 'dist', path)).href;
   const program = join(folder, 'tour.mjs');
@@ -46,7 +46,7 @@ function writeTour(folder: string, steps: readonly object[]): string {
   return program;
 }
 
-test('a step that does not hold is told, and ends with 1', async (context) => {
+test('a failed check is reported and gives exit code 1', async (context) => {
   const machine = await Machine.create(context);
   const steps = [
     { kind: 'say', text: 'a false promise' },
@@ -63,13 +63,13 @@ test('a step that does not hold is told, and ends with 1', async (context) => {
   assert.deepEqual(readdirSync(machine.folder), ['tour.mjs']);
 });
 
-test('a tour that nothing was expected of does not hold', async (context) => {
+test('a tour without checks fails', async (context) => {
   const machine = await Machine.create(context);
   assert.equal((await machine.start([], writeTour(machine.folder, [])).ended).status, 1);
 });
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  test(`a tour that is ended by ${signal} leaves no process and no file`, async (context) => {
+  test(`a tour that is interrupted by ${signal} leaves no process and no file`, async (context) => {
     const machine = await Machine.create(context);
     const program = writeTour(machine.folder, [
       { kind: 'start', node: 1 },
@@ -81,7 +81,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     assert.ok(isAlive(pid));
     tour.child.kill(signal);
     assert.equal((await tour.ended).status, 130);
-    assert.ok(!isAlive(pid), 'the node is gone');
+    assert.ok(!isAlive(pid), 'the node must have exited');
     assert.deepEqual(readdirSync(machine.folder), ['tour.mjs']);
   });
 }

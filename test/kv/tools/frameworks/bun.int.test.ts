@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { installWith } from '../../../kit/installed.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
 
-/** The `bun` package only selects this one, in an install script. */
+/** The package with the binary for this platform. The `bun` package only selects it, in an install script. */
 const BUN = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`;
 const QUICK_START = `
   import { cron, startQuorate } from 'quorate';

@@ -1,4 +1,4 @@
-/** The plugin in a real Fastify server. */
+/** The Fastify plugin in a real server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fastify } from 'fastify';

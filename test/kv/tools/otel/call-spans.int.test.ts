@@ -1,4 +1,4 @@
-/** What is asked of processes, in the traces of OpenTelemetry. */
+/** OpenTelemetry spans for calls, casts and messages between processes. */
 import * as api from '@opentelemetry/api';
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, test } from 'node:test';
@@ -27,20 +27,20 @@ before(async () => {
 });
 after(() => node.stop());
 
-/** The trace in which the present code runs. */
+/** Returns the ID of the active trace, or null. */
 const traceNow = (): string | null => api.trace.getActiveSpan()?.spanContext().traceId ?? null;
 
 type Traces = readonly (string | null)[];
 
-/** Keeps in which traces it was told something. */
+/** Records the active trace of every cast and message that it receives. */
 class Witness extends GenServer<Traces, Call<unknown, Traces>> {
   override init(): InitResult<Traces> {
     return Next.ok([]);
   }
 
-  /** Answers in which trace it was asked, and in which it still is a moment later. */
+  /** Replies with the active trace at the start of the call and after an `await`. */
   override async handleCall(request: unknown, _from: From, told: Traces): Promise<CallResult<Traces, Traces>> {
-    if (request === 'told') return Next.reply(told, told);
+    if (request === 'recorded') return Next.reply(told, told);
     if (request === 'crash') throw new Error('on purpose');
     const first = traceNow();
     await new Promise((resolve) => setImmediate(resolve));
@@ -56,7 +56,7 @@ class Witness extends GenServer<Traces, Call<unknown, Traces>> {
   }
 }
 
-test('a call, a cast and a send are in the trace in which they are made, and so is what a server does for them', async () => {
+test('calls, casts, sends and their server callbacks belong to the trace of the sender', async () => {
   await Witness.start(undefined, { name: 'witness' });
   await inSpan('request', async () => {
     GenServer.cast('witness', 1);
@@ -80,7 +80,7 @@ test('a call, a cast and a send are in the trace in which they are made, and so 
   ]);
 });
 
-test('requests whose answer is fetched later, and names that a registry has to look up, are in the trace too', async () => {
+test('asynchronous requests and calls through a name registry belong to the trace of the sender', async () => {
   const witness = await Witness.start();
   const slow: NameRegistry = {
     whereis: () => Promise.resolve(witness),
@@ -110,7 +110,7 @@ test('requests whose answer is fetched later, and names that a registry has to l
   await GenServer.stop(witness);
 });
 
-test('what is asked of nobody fails in a trace as it does outside', async () => {
+test('a call or send to an invalid destination fails in the same way inside and outside a trace', async () => {
   const nobody = null as unknown as string;
   for (const way of [() => GenServer.call(nobody, 1), async () => send(nobody, 1)]) {
     const outside = await way().catch((error: unknown) => error);
@@ -119,7 +119,7 @@ test('what is asked of nobody fails in a trace as it does outside', async () => 
   }
 });
 
-test('a server is in the trace of one message at a time, and in none for its own timeouts and what nobody traces', async () => {
+test('a server is in the trace of its current message, and in no trace for timeouts and untraced messages', async () => {
   const witness = await Witness.start();
   const ask = async (): Promise<Traces> => [traceNow(), ...(await Witness.call(witness, 1))];
   const answers = await Promise.all([inSpan('one', ask), ask(), inSpan('two', ask), ask()]);
@@ -127,14 +127,14 @@ test('a server is in the trace of one message at a time, and in none for its own
   for (const [trace, first, later] of answers) assert.deepEqual([first, later], [trace, trace]);
   const [trace] = await inSpan('three', ask);
   assert.ok(trace);
-  // what it told itself, since nothing came after the answer
-  const told = await Witness.call(witness, 'told');
+  // The server has recorded only its own timeouts, which follow each reply.
+  const told = await Witness.call(witness, 'recorded');
   assert.deepEqual(new Set(told), new Set([null]));
   await GenServer.stop(witness);
   assert.equal(spans().length, 9);
 });
 
-test('a process that is no server goes on in the trace of what it received', async () => {
+test('a plain process continues the trace of the message that it received', async () => {
   const work = async (self: Self): Promise<Traces> => {
     await self.receive();
     return continueTrace(self, 'work', async () => [traceNow()]);
@@ -149,7 +149,7 @@ test('a process that is no server goes on in the trace of what it received', asy
   assert.ok(linesOf(spans()).includes('CONSUMER work < PRODUCER send worker < INTERNAL request'));
 });
 
-test('one trace goes through two programs and the threads of one of them', async (t) => {
+test('one trace spans two OS processes and the threads of one of them', async (t) => {
   const fileOf = (name: string): string => fileURLToPath(new URL(`../../kit/${name}-program.js`, import.meta.url));
   const args = ['--import', fileOf('tracing'), fileOf('traced'), 'tb@127.0.0.1', cookie, String(epmdPort)];
   const program = startProgram(t, process.execPath, args);
@@ -183,10 +183,13 @@ test('one trace goes through two programs and the threads of one of them', async
     asked,
   ]);
   assert.deepEqual(new Set(all().map((span) => span.trace)), new Set([trace]));
-  assert.deepEqual(await GenServer.call(ledger, 'told'), [trace]);
+  assert.deepEqual(await GenServer.call(ledger, 'recorded'), [trace]);
 });
 
-/** Says of each message whether a trace token came with it, and asks us with one. */
+/**
+ * Erlang code that calls the test node with a trace token, and then prints each message that it receives with its
+ * token.
+ */
 const SINK = `
   register(sink, self()),
   seq_trace:set_token(label, 17), seq_trace:set_token(send, true),
@@ -202,7 +205,7 @@ const SINK = `
   end,
   Loop().`;
 
-test('a node of Erlang gets what is sent in a trace as any other message, and its own tokens are no trace', async (t) => {
+test('an Erlang node receives traced messages without a token, and its seq_trace tokens start no trace', async (t) => {
   if (!hasErlang(t)) return;
   const witness = await Witness.start(undefined, { name: 'witness' });
   const erlang = startErlang(t, { name: 'te@127.0.0.1', cookie, epmdPort, run: SINK });
@@ -215,7 +218,7 @@ test('a node of Erlang gets what is sent in a trace as any other message, and it
     send(pid, 4);
     await GenServer.call(pid, 5);
   });
-  // each without a token, `[]`
+  // `[]` means that the message had no token.
   for (const came of ['1', '2', "{'$gen_cast',3}", '4', '5']) {
     await until(() => erlang.output().includes(`\n${came} []\n`), `${came} without a token`);
   }

@@ -1,4 +1,4 @@
-/** The figures of a node and what the store is asked, as the SDK of OpenTelemetry has them. */
+/** Node metrics and store spans, as the OpenTelemetry SDK collects them. */
 import * as api from '@opentelemetry/api';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
 import assert from 'node:assert/strict';
@@ -24,7 +24,7 @@ class Reader extends MetricReader {
     return Promise.resolve();
   }
 
-  /** Value by name and attributes. */
+  /** Returns the current values, keyed by metric name and attributes. */
   async read(): Promise<ReadonlyMap<string, unknown>> {
     const { resourceMetrics, errors } = await this.collect();
     assert.deepEqual(errors, []);
@@ -37,7 +37,7 @@ class Reader extends MetricReader {
   }
 }
 
-test('the SDK of OpenTelemetry collects what the text for Prometheus says, until the node stops', (t) =>
+test('the OpenTelemetry SDK collects the same metrics as Prometheus until the node stops', (t) =>
   withInside(async (cluster) => {
     const [first, second] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
     const reader = new Reader();
@@ -51,11 +51,11 @@ test('the SDK of OpenTelemetry collects what the text for Prometheus says, until
     const of = { bucket: 'PaxosKV', kind: 'put', outcome: 'ok' };
     assert.equal(seen.get(`quorate_operation_seconds_count ${JSON.stringify(of)}`), 1);
     assert.equal(seen.get(`quorate_operation_seconds_bucket ${JSON.stringify({ ...of, le: '+Inf' })}`), 1);
-    // more when something happened for the first time since
+    // The SDK has more samples if a new series has appeared since the text was rendered.
     assert.ok(samples.length > 0 && seen.size >= samples.length, `${seen.size} of ${samples.length}`);
     stop();
     await paxosKvOf(first).put('another', 1);
-    // The SDK goes on with what it was told last.
+    // The SDK keeps reporting the last value that it observed.
     assert.equal((await reader.read()).get(`quorate_operation_seconds_count ${JSON.stringify(of)}`), 1);
     observeMetrics(second, provider.getMeter('second'));
     await second.stop();
@@ -63,7 +63,7 @@ test('the SDK of OpenTelemetry collects what the text for Prometheus says, until
     await provider.shutdown();
   }));
 
-test('operations of the store are spans; what they need of other processes and nodes is none', (t) =>
+test('store operations create spans, and their internal messages do not', (t) =>
   withInside(async (cluster) => {
     const [first] = await cluster.startSettled(1, 2, 3);
     const exporter = collectSpans();
@@ -102,7 +102,7 @@ test('operations of the store are spans; what they need of other processes and n
     });
   }));
 
-test('the gauges of a peer that is silent, or has gone, do not stay as they were', () =>
+test('the gauges of a peer are updated when the peer stops answering or leaves', () =>
   withInside(async (cluster) => {
     const [{ node }] = (await cluster.startSettled(1, 2)) as [Quorate];
     const looks = [[{ node: 'a', queuedBytes: 1, roundTripMs: 2 }], [{ node: 'a', queuedBytes: 9, roundTripMs: null }]];
@@ -127,7 +127,7 @@ test('the gauges of a peer that is silent, or has gone, do not stay as they were
     }
   }));
 
-test('a context that the propagator cannot read ends no server', (t) =>
+test('a trace context that the propagator cannot read does not crash the server', (t) =>
   withInside(async (cluster) => {
     await cluster.startSettled(1, 2);
     collectSpans();

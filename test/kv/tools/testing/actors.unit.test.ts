@@ -1,4 +1,4 @@
-/** What a test can do to durable actors on a simulated cluster. */
+/** How a test controls durable actors on a simulated cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors } from '../../../../kv/index.ts';

@@ -1,4 +1,4 @@
-/** What code finds on a simulated node is what it finds on a real one, on whatever machine the test runs. */
+/** A simulated node behaves like a real node, regardless of the machine that runs the test. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import timers from 'node:timers/promises';
@@ -6,7 +6,7 @@ import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Paxtor } from '../../../../kv/index.ts';
 import { Agent, Task } from '../../../../supervisors/index.ts';
 
-test('all timers have the time of the node', () =>
+test('all timer APIs use the simulated time', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       clearTimeout(+setTimeout(() => assert.fail('cleared'), 10));
@@ -21,7 +21,7 @@ test('all timers have the time of the node', () =>
     }),
   ));
 
-test('a stream runs four tasks at once', () =>
+test('a task stream runs four tasks at once by default', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       let begun = 0;
@@ -31,14 +31,14 @@ test('a stream runs four tasks at once', () =>
     }),
   ));
 
-test('until refuses a promise, and a run that a stop cuts short is node_down', () =>
+test('until rejects an async condition, and a run that is interrupted by a stop rejects with node_down', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     await assert.rejects(cluster.until((async () => false) as never), { code: 'badarg' });
     const run = cluster.node('n1').run((self) => self.receive());
     await Promise.all([assert.rejects(run, { code: 'node_down' }), cluster.stop('n1')]);
   }));
 
-test('an agent outlives a function that is sent to its name from another node, and what is no function', () =>
+test('an agent survives a function that is sent from another node, and arguments that are not functions', () =>
   simulate({ nodes: 2 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const name = { global: 'agent' };
@@ -81,7 +81,7 @@ test('an agent refuses an unregistered module from another node and keeps its st
   }));
 
 for (const end of ['crash', 'stop'] as const)
-  test(`what nobody awaits fails the test also before a ${end} of its node`, async () => {
+  test(`an unhandled rejection fails the test even just before a ${end} of its node`, async () => {
     const ran = simulate({}, async (cluster) => {
       await cluster.node('n1').run(() => void Promise.reject(new Error('a bug')));
       await cluster[end]('n1');
@@ -89,7 +89,7 @@ for (const end of ['crash', 'stop'] as const)
     await assert.rejects(ran, /a bug/);
   });
 
-test('so does what a timer throws while a rejection is expected', async () => {
+test('an error in a timer fails the test even while a rejection is expected', async () => {
   const work = (): Promise<void> => (setTimeout(() => assert.fail('a bug')), timers.setTimeout(100));
   await assert.rejects(
     simulate({ nodes: 1 }, ({ nodes: [n1] }) => assert.rejects(n1.run(work))),
@@ -97,13 +97,13 @@ test('so does what a timer throws while a rejection is expected', async () => {
   );
 });
 
-test('a seed that is no number is refused, and a DOMException is told with its seed', async () => {
+test('an invalid seed is rejected, and a DOMException is reported with its seed', async () => {
   const fail = (): void => AbortSignal.abort().throwIfAborted();
   await assert.rejects(simulate({ seed: NaN }, fail), { code: 'badarg' });
   await assert.rejects(simulate({ nodes: 1 }, fail), { name: 'AbortError', message: /This was seed 1/ });
 });
 
-test('time passes beside a process that never rests', () =>
+test('simulated time advances while a process is always runnable', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async (self) => {
       const signal = AbortSignal.timeout(20);
@@ -115,7 +115,7 @@ test('time passes beside a process that never rests', () =>
     }),
   ));
 
-test('timers have the quirks of those of Node, and a stub of Date.now can be taken back', async () => {
+test('simulated timers have the edge cases of Node.js timers, and a stub of Date.now can be restored', async () => {
   await simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const fired: string[] = [];
@@ -131,7 +131,7 @@ test('timers have the quirks of those of Node, and a stub of Date.now can be tak
   assert.ok(Date.now() > 5);
 });
 
-test('a run that a crash has ended can be looked at later', () =>
+test('a run that a crash has interrupted can be awaited later', () =>
   simulate({}, async (cluster) => {
     const waiting = cluster.node('n1').run((self) => self.receive());
     await cluster.advance(100);

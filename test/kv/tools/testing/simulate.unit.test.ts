@@ -1,4 +1,4 @@
-/** What `quorate/test` gives to users: clusters in which their own code runs, and seeds that find its mistakes. */
+/** `quorate/test` runs the code of users on simulated clusters, with seeds that expose its race conditions. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +13,7 @@ const countVisit = async (): Promise<void> => {
   await kv.set('visits', visits + 1);
 };
 
-/** Two visits that come at about the same time, on two nodes. Gives what happened. */
+/** Counts two nearly simultaneous visits on two nodes, and returns the event log of the simulation. */
 async function visit(seed: number, count: () => Promise<void>): Promise<readonly string[]> {
   let story: readonly string[] = [];
   await simulate({ seed }, async (cluster) => {
@@ -36,7 +36,7 @@ const failureOf = (of: Promise<unknown>): Promise<Error> =>
   );
 
 describe('a simulated cluster', () => {
-  it('finds a lock that is missing with some seeds, and each does the same again', async () => {
+  it('finds a missing lock with some seeds, and each seed is reproducible', async () => {
     const seeds = Array.from({ length: 6 }, (_, i) => i + 1);
     const found: number[] = [];
     for (const seed of seeds) await visit(seed, countVisit).catch(() => found.push(seed));
@@ -49,7 +49,7 @@ describe('a simulated cluster', () => {
     for (const other of seeds) await visit(other, () => withLock('visits', countVisit));
   });
 
-  it('goes on with a majority, and without the rest', () =>
+  it('serves requests with a majority, but not in a minority', () =>
     simulate({ nodes: 5 }, async (cluster) => {
       const [n1, n2, n3] = cluster.nodes;
       const n4 = cluster.node('n4');
@@ -68,7 +68,7 @@ describe('a simulated cluster', () => {
       assert.deepEqual([n2.isUp, n1.isUp], [false, true]);
     }));
 
-  it('takes as long as its messages are under way: a round trip for a put, a read, and each half of a lock', () =>
+  it('takes one round trip for a put, a read, and each of acquiring and releasing a lock', () =>
     simulate({ latencyMs: [10, 10], storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
       const lock = (): Promise<void> => withLock('one', () => undefined);
@@ -82,7 +82,7 @@ describe('a simulated cluster', () => {
       assert.deepEqual(tookMs, [20, 20, 40]);
     }));
 
-  it('answers both of two puts that come at the same time within three round trips', () =>
+  it('answers two concurrent puts within three round trips', () =>
     simulate({ latencyMs: [9, 11] }, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const tookMs: number[] = [];
@@ -97,7 +97,7 @@ describe('a simulated cluster', () => {
       assert.ok(Math.max(...tookMs) <= 70, tookMs.join(' '));
     }));
 
-  it('keeps on its disks what has to be there after a loss of power', () =>
+  it('keeps acknowledged writes when all nodes lose power', () =>
     simulate({}, async (cluster) => {
       await cluster.nodes[0].run(() => PaxosKV.put('apple', 1));
       for (const node of cluster.nodes) cluster.crash(node);
@@ -105,7 +105,7 @@ describe('a simulated cluster', () => {
       assert.deepEqual(await cluster.nodes[1].run(() => PaxosKV.get('apple')), { ok: true, value: 1 });
     }));
 
-  it('survives the end of any process of a bucket while its disk is busy', () =>
+  it('survives the exit of any process of a bucket while its disk is busy', () =>
     simulate({}, async (cluster) => {
       const [n1, n2, n3] = cluster.nodes;
       let isOver = false;
@@ -128,7 +128,7 @@ describe('a simulated cluster', () => {
       assert.deepEqual(await n3.run(() => PaxosKV.get('key 0')), { ok: true, value: 1 });
     }));
 
-  it('runs jobs when it is time, and singletons that outlive their node', async () => {
+  it('runs cron jobs on time, and restarts singletons after their node crashes', async () => {
     class Counter extends GenServer<number, Call<'add', number>> {
       override init = (): InitResult<number> => Next.ok(0);
       override handleCall = (_: 'add', _from: unknown, count: number): CallResult<number, number> =>
@@ -150,7 +150,7 @@ describe('a simulated cluster', () => {
     });
   });
 
-  it('gives its time to the code on its nodes, and to nobody else', async () => {
+  it('applies simulated time only to the code on its nodes', async () => {
     const { setTimeout: timeout, Date: date } = globalThis;
     const begin = Date.now();
     await simulate({ startsAt: '2025-01-01T00:00:00Z' }, async (cluster) => {
@@ -189,8 +189,8 @@ describe('a simulated cluster', () => {
   });
 });
 
-describe('whoever waits for what does not come', () => {
-  it('is told when the time of the cluster is up, and how to wait for the world outside', () =>
+describe('errors in a simulation', () => {
+  it('a wait times out in simulated time, and the error suggests pauseFor for real I/O', () =>
     simulate({}, async (cluster) => {
       const [n1] = cluster.nodes;
       const outside = new Promise<string>((resolve) => setTimeout(resolve, 200, 'an answer'));
@@ -205,7 +205,7 @@ describe('whoever waits for what does not come', () => {
       );
     }));
 
-  it('waits no longer for what others wait for', () =>
+  it('a short wait is not prolonged by a concurrent long wait', () =>
     simulate({}, async (cluster) => {
       const begin = cluster.now.getTime();
       const long = cluster.advance(600_000);
@@ -217,7 +217,7 @@ describe('whoever waits for what does not come', () => {
       assert.equal(cluster.now.getTime() - begin, 600_000);
     }));
 
-  it('is told that the node is gone', () =>
+  it('operations on a crashed node fail with node_down', () =>
     simulate({}, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const waits = assert.rejects(
@@ -235,14 +235,14 @@ describe('whoever waits for what does not come', () => {
       await assert.rejects(cluster.restart(n2), { code: 'badarg' });
     }));
 
-  it('is not told what a program that crashed still rejects', async () => {
+  it('rejections on a crashed node are not reported as unhandled', async () => {
     const runners = process.listeners('unhandledRejection');
     process.removeAllListeners('unhandledRejection');
     const rejected: unknown[] = [];
     process.on('unhandledRejection', (reason) => rejected.push(reason));
     try {
       await simulate({}, async (cluster) => {
-        // each node campaigns in the background, and nobody would catch what became of it
+        // Each node campaigns in the background, without a rejection handler.
         for (const node of cluster.nodes) await node.run(() => void leader.campaign('first', node.name));
         await cluster.advance(100);
         for (const node of cluster.nodes) cluster.crash(node);
@@ -258,7 +258,7 @@ describe('whoever waits for what does not come', () => {
     }
   });
 
-  it('hears of what a program rejects and nobody awaits, which would end it on a real machine', async () => {
+  it('an unhandled rejection on a running node fails the test', async () => {
     const late = (): void => void setTimeout(() => Promise.reject(new Error('late')), 10);
     const programs: readonly [string, () => void][] = [
       ['at once', () => void Promise.reject(new Error('at once'))],
@@ -275,7 +275,7 @@ describe('whoever waits for what does not come', () => {
     }
   });
 
-  it('is told to run code on a node', async () => {
+  it('a store call outside a node suggests node.run', async () => {
     const error = await failureOf(
       simulate({}, async () => assert.deepEqual(await PaxosKV.put('apple', 1), { ok: true, value: 1 })),
     );
@@ -283,8 +283,8 @@ describe('whoever waits for what does not come', () => {
   });
 });
 
-describe('a test that is over', () => {
-  it('leaves nothing, also when it failed', async () => {
+describe('a finished simulation', () => {
+  it('leaves no resources behind, even if it failed', async () => {
     const before = process.getActiveResourcesInfo();
     for (const program of [() => assert.fail('no settings'), () => undefined]) {
       const error = await failureOf(simulate({ program }, () => assert.fail('not as expected')));
@@ -293,18 +293,18 @@ describe('a test that is over', () => {
     assert.deepEqual(process.getActiveResourcesInfo(), before);
     assert.equal(crashChannel.hasSubscribers, false);
     const cluster = await TestCluster.start({ nodes: 1 });
-    // nobody waits for these, and their end is no failure
+    // Closing the cluster abandons these two promises, which must not fail the test.
     void cluster.nodes[0].run(() => new Promise(() => undefined));
     void cluster.advance(1000);
     await cluster.close();
     await assert.rejects(cluster.advance(1), { code: 'closed' });
-    // a real node is as ever
+    // A real node still works after the simulation.
     const node = await LocalNode.start({ threads: 0 });
     assert.equal(await node.run(() => 1), 1);
     await node.stop();
   });
 
-  it('makes way for the next one where its runner gave it up', async () => {
+  it('is closed by the next simulation if the test runner has abandoned it', async () => {
     const givenUp = assert.rejects(
       simulate({ seeds: 1000 }, (cluster) => cluster.advance(1e9)),
       { code: 'closed', message: /one at a time/ },
@@ -327,7 +327,7 @@ const BAD: readonly (readonly [options: object, message: RegExp])[] = [
 ];
 
 for (const [options, message] of BAD) {
-  it(`refuses ${JSON.stringify(options)}, and says what would be right`, () =>
+  it(`simulate rejects ${JSON.stringify(options)} and describes the valid values`, () =>
     assert.rejects(
       simulate(options as SimulateOptions, () => undefined),
       { code: 'badarg', message },
