@@ -1,4 +1,4 @@
-/** A supervisor on an Erlang node whose children are servers of ours, by a plain child spec that calls our starter. */
+/** Tests an Erlang supervisor whose children are quorate servers, started through `ChildStarter`. */
 import { test } from 'node:test';
 import { LocalNode } from '../../runtime/index.ts';
 import { atom } from '../../runtime/term/atom.ts';
@@ -26,9 +26,9 @@ class Counter extends GenServer<number, Call<unknown, number>, never, never, num
 }
 
 const ended: string[] = [];
-const toldSoFar = (): string => `other ends than ${ended.join()}, or fewer processes`;
+const toldSoFar = (): string => `more exits (so far: ${ended.join()}) or fewer processes`;
 
-/** The child specs name only OTP's own gen_server:call. */
+/** The Erlang script. Its child specs call only OTP's own `gen_server:call`. */
 const RUN = `
   Spec = fun(Id, Name, Arg) -> #{id => Id,
     start => {gen_server, call, [{starter, 'tc@127.0.0.1'}, {start_link, Name, Arg}, infinity]}} end,
@@ -62,7 +62,7 @@ const RUN = `
   io:format("done~n"),
   timer:sleep(infinity).`;
 
-/** A supervisor needs a module with an init: this one has no children, and bears nine restarts. */
+/** Compiles the callback module that an Erlang supervisor needs. It has no children and allows nine restarts. */
 const HOST = `
   {ok, supervisor_host, HostCode} = compile:forms([
     {attribute, 1, module, supervisor_host}, {attribute, 2, export, [{init, 1}]},
@@ -86,13 +86,13 @@ const EXPECTED: readonly RegExp[] = [
   /^four: 40$/m,
 ];
 
-test('an OTP supervisor starts, restarts and ends servers of ours, which end with its node', async (t) => {
+test('an OTP supervisor starts, restarts and terminates quorate servers, which also exit when its node dies', async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
   const node = await LocalNode.start({ name: 'tc@127.0.0.1', cookie, threads: 1, epmd: { port: epmdPort } });
   t.after(() => node.stop());
   const own = node.scheduler.processCount;
-  /** The node's own processes and the starter; what started it ends a moment later. */
+  /** True if only the node's own processes and the starter remain. The process that started it exits a moment later. */
   const atRest = (): boolean => node.scheduler.processCount === own + 1;
   await ChildStarter.start({ counter: Counter }, { name: 'starter' });
   await until(atRest, toldSoFar);

@@ -1,4 +1,4 @@
-%% Drives a node of ours through the interoperability contract, from a real Erlang node, one group after the other.
+%% Runs the interoperability contract against a quorate node from a real Erlang node, one group at a time.
 %% Prints "ok NAME" or "FAILED NAME: WHY" for each check, and "group NAME: N checks" at the end of each group.
 -module(contract).
 -export([run/2]).
@@ -14,7 +14,7 @@ run(Node, Groups) ->
         Groups
     ).
 
-%% Each check has a process of its own, so that none sees another's messages.
+%% Each check runs in its own process, so that it cannot see the messages of another check.
 check(Name, Check) ->
     Node = get(node),
     {Pid, Ref} = spawn_monitor(fun() ->
@@ -29,7 +29,7 @@ check(Name, Check) ->
         io:format("FAILED ~ts: not done in 20 s~n", [Name])
     end.
 
-%% Asking
+%% Requests to agents
 
 conformance() -> {conformance, get(node)}.
 server() -> {conformance_gs, get(node)}.
@@ -43,12 +43,12 @@ ask(Agent, Op) ->
     after 10000 -> error({no_answer, Op})
     end.
 
-%% An op that is not answered.
+%% Sends a request that has no reply.
 tell(Agent, Op) -> Agent ! {self(), make_ref(), Op}.
 
 child() -> ask(spawn_child).
 
-%% The log of an agent, when it has that many entries.
+%% Returns the log of an agent once it has the given number of entries.
 log(Agent, Count) -> log(Agent, Count, 500).
 log(Agent, Count, 0) -> error({log, Count, ask(Agent, log)});
 log(Agent, Count, Tries) ->
@@ -79,13 +79,13 @@ group(basic) ->
     [
         {"ping is answered", fun() -> pong = ask(ping) end},
         {"net_adm:ping is answered", fun() -> pong = net_adm:ping(get(node)) end},
-        {"a registered name is reached, and its pid answers to self", fun() ->
+        {"a registered name is reachable, and replies to the op self with its pid", fun() ->
             Pid = ask(self),
             Pid = ask(Pid, self),
             Node = get(node),
             Node = node(Pid)
         end},
-        {"dead and unknown destinations swallow messages and harm nothing", fun() ->
+        {"messages to dead and unknown destinations are dropped", fun() ->
             Child = child(),
             tell(Child, {exit, normal}),
             Child ! to_the_dead,
@@ -100,18 +100,18 @@ group(basic) ->
             ok = ask(Child, {unregister, a_name}),
             {error, badarg} = ask(Child, {unregister, a_name})
         end},
-        {"a message to an alias arrives until it is none", fun() ->
+        {"a message to an alias arrives until the alias is deactivated", fun() ->
             Alias = alias([reply]),
             ok = ask({send, Alias, first}),
             first = next(),
             ok = ask({send, Alias, second}),
             nothing(100)
         end},
-        {"an unknown op is said to be one", fun() ->
+        {"an unknown op is reported as unknown", fun() ->
             {error, badop} = ask(nonsense),
             {error, badop} = ask({nonsense, 1})
         end},
-        {"everything that is no op is logged, oldest first", fun() ->
+        {"every message that is not an op is logged, oldest first", fun() ->
             Child = child(),
             Child ! one, Child ! {two}, Child ! {three, 3, 3},
             [one, {two}, {three, 3, 3}] = log(Child, 3),
@@ -132,7 +132,7 @@ group(basic) ->
     ];
 group(echo) ->
     [{io_lib:format("echo ~0P", [Term, 12]), fun() -> same(Term, ask({echo, Term})) end} || Term <- terms()] ++
-    [{"a pid of here that was echoed is still this process", fun() ->
+    [{"an echoed local pid still identifies this process", fun() ->
         ask({echo, self()}) ! hello,
         hello = next()
     end},
@@ -142,7 +142,7 @@ group(echo) ->
         7 = Fun(2),
         3 = (ask({echo, fun erlang:length/1}))([a, b, c])
     end},
-    {"a tuple that begins with $js and is none of the forms comes back as the form for it, which comes back as it is", fun() ->
+    {"an unknown $js tuple comes back escaped, and the escaped form comes back unchanged", fun() ->
         Marked = {'$js', tuple, {'$js', x}},
         Marked = ask({echo, {'$js', x}}),
         Marked = ask({echo, Marked})
@@ -163,7 +163,7 @@ group(monitor) ->
         Mine ! go,
         [{'DOWN', There, process, Mine, Reason}] = log(Agent, 1)
     end} || Reason <- reasons()] ++
-    [{"noproc for a dead pid and a name that nobody has, both ways", fun() ->
+    [{"a monitor of a dead pid or an unregistered name yields noproc, both ways", fun() ->
         Node = get(node),
         Child = child(),
         tell(Child, {exit, normal}),
@@ -232,7 +232,7 @@ group(monitor) ->
         exit(Plain, boom),
         {'DOWN', P, process, Plain, boom} = next()
     end},
-    {"exit/2 from there kills a process here", fun() ->
+    {"exit/2 from the responder kills an Erlang process", fun() ->
         Mine = spawn(fun() -> process_flag(trap_exit, true), receive never -> ok end end),
         Ref = monitor(process, Mine),
         ok = ask({exit2, Mine, kill}),
@@ -252,7 +252,7 @@ group(link) ->
         Mine ! go,
         [{'EXIT', Mine, Reason}] = log(Agent, 1)
     end} || Reason <- reasons()] ++
-    [{"who does not trap ends with the reason; normal ends nobody", fun() ->
+    [{"a linked process that does not trap exits takes on the reason, unless it is normal", fun() ->
         Agent = child(),
         Ref = monitor(process, Agent),
         Quiet = spawn(fun() -> receive go -> ok end end),
@@ -265,7 +265,7 @@ group(link) ->
         Loud ! go,
         {'DOWN', Ref, process, Agent, loud} = next()
     end},
-    {"a link to a dead process is an EXIT noproc", fun() ->
+    {"a link to a dead process yields an EXIT with noproc", fun() ->
         process_flag(trap_exit, true),
         Child = child(),
         tell(Child, {exit, normal}),
@@ -287,7 +287,7 @@ group(link) ->
         tell(Again, {exit, boom}),
         {'EXIT', Again, boom} = next()
     end},
-    {"races of links and unlinks from both sides leave no link behind that was taken back", fun() ->
+    {"races of links and unlinks from both sides leave no stale link", fun() ->
         process_flag(trap_exit, true),
         [begin
             Child = child(),
@@ -318,7 +318,7 @@ group(order) ->
             in_order(10000),
             {'EXIT', Linked, done} = next()
         end},
-        {"10,000 messages of ours come before our DOWN", fun() ->
+        {"10,000 messages from an Erlang process arrive before its DOWN", fun() ->
             Agent = child(),
             Sender = spawn(fun() ->
                 receive go -> ok end,
@@ -348,7 +348,7 @@ group(order) ->
         end}
     ];
 group(big) ->
-    [{io_lib:format("a binary of ~p bytes there and back", [Size]), fun() ->
+    [{io_lib:format("a binary of ~p bytes survives a round trip", [Size]), fun() ->
         Bin = crypto_free_bytes(Size),
         Size = ask({size, Bin}),
         true = Bin =:= ask({echo, Bin})
@@ -370,7 +370,7 @@ group(gen_server) ->
             [a, "b"] = gen_server:call(Server, notes),
             hello = gen_server:call(server(), {echo, hello})
         end},
-        {"a delayed answer holds up no other call", fun() ->
+        {"a delayed reply blocks no other call", fun() ->
             Server = ask(spawn_gs),
             Self = self(),
             spawn_link(fun() -> Self ! gen_server:call(Server, {delay, 300, slow}) end),
@@ -404,7 +404,7 @@ group(gen_server) ->
             [spawn_link(fun() -> Self ! (gen_server:call(Server, {echo, N}) =:= N) end) || N <- lists:seq(1, 200)],
             [true = next() || _ <- lists:seq(1, 200)]
         end},
-        {"the same from there: reply, timeout without a late answer, crash, noproc", fun() ->
+        {"calls from the responder handle a reply, a timeout, a crash and noproc", fun() ->
             Agent = child(),
             Server = spawn(fun() -> serve() end),
             {ok, {got, 1}} = ask(Agent, {gen_call, Server, {echo, 1}, 2000}),
@@ -422,7 +422,7 @@ group(spawn) ->
             Agent = spawn(get(node), conformance, child, []),
             pong = ask(Agent, ping)
         end},
-        {"spawn_link and spawn_monitor are there from the first instruction", fun() ->
+        {"spawn_link and spawn_monitor take effect before the child runs", fun() ->
             process_flag(trap_exit, true),
             Linked = spawn_link(get(node), conformance, child, []),
             tell(Linked, {exit, linked}),
@@ -431,7 +431,7 @@ group(spawn) ->
             tell(Watched, {exit, watched}),
             {'DOWN', Ref, process, Watched, watched} = next()
         end},
-        {"spawn_request is answered, and refused for what is not registered", fun() ->
+        {"spawn_request is answered, and refused for an unregistered function", fun() ->
             Id = spawn_request(get(node), conformance, child, [], [link, {reply, yes}]),
             {spawn_reply, Id, ok, Agent} = next(),
             pong = ask(Agent, ping),
@@ -471,7 +471,7 @@ group(rpc) ->
             3 = erpc:receive_response(erpc:send_request(get(node), host, add, [1, 2])),
             true = rpc:cast(get(node), host, add, [1, 2])
         end},
-        {"sbcast delivers, and says where nobody has the name", fun() ->
+        {"sbcast delivers, and reports the nodes where the name is not registered", fun() ->
             Node = get(node),
             {[], [Node]} = rpc:sbcast([Node], nobody, hello),
             {[Node], []} = rpc:sbcast([Node], net_kernel, {'$gen_call', {self(), tag}, {is_auth, node()}}),
@@ -494,9 +494,9 @@ group(rpc) ->
 group(control) ->
     [{"a wrong expectation is noticed", fun() -> 2 = ask({echo, 1}) end}].
 
-%% Helpers of groups
+%% Helpers for the groups
 
-%% A node that claims to be lossless keeps integral floats floats.
+%% A node that claims to be lossless must not turn integral floats into integers.
 same(Term, Back) ->
     Same = case lists:member(lossless, ask(features)) of true -> Back =:= Term; false -> Back == Term end,
     case Same of true -> ok; false -> error({not_same, Term, Back}) end.

@@ -1,11 +1,11 @@
-/** A real Erlang node drives the responder through the interoperability contract; the checks are in contract.erl. */
+/** A real Erlang node runs the interoperability contract against the responder. The checks are in contract.erl. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasErlang, WHOLE_FILE } from '../kit/programs.ts';
 import { driveContract, startResponder } from './responder-kit.ts';
 import { SYSTEM_THREADS } from '../kit/soak.ts';
 
-/** Groups of the contract, with how many checks each has at least. */
+/** The groups of the contract, and the minimum number of checks in each. */
 const GROUPS: Readonly<Record<string, number>> = {
   basic: 9,
   echo: 85,
@@ -21,7 +21,7 @@ const GROUPS: Readonly<Record<string, number>> = {
 const shared = await startResponder(WHOLE_FILE);
 
 for (const threads of SYSTEM_THREADS) {
-  test(`an Erlang node finds the contract kept (threads: ${threads})`, async (t) => {
+  test(`the contract passes when an Erlang node runs it (threads: ${threads})`, async (t) => {
     if (!hasErlang(t)) return;
     const { epmdPort } = await startResponder(t, { more: ['--threads', String(threads)] });
     const output = await driveContract(t, epmdPort, Object.keys(GROUPS));
@@ -34,7 +34,7 @@ for (const threads of SYSTEM_THREADS) {
   });
 }
 
-test('the contract is kept towards two Erlang nodes at once', async (t) => {
+test('the contract passes when two Erlang nodes run it concurrently', async (t) => {
   if (!hasErlang(t)) return;
   const outputs = await Promise.all(
     [
@@ -45,7 +45,7 @@ test('the contract is kept towards two Erlang nodes at once', async (t) => {
   for (const output of outputs) assert.doesNotMatch(output, /^FAILED/m);
 });
 
-test('control: a check that must fail does', async (t) => {
+test('control: a check with a wrong expectation fails', async (t) => {
   if (!hasErlang(t)) return;
   assert.match(
     await driveContract(t, shared.epmdPort, ['control']),

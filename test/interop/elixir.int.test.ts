@@ -1,11 +1,11 @@
-/** From Elixir: connecting, pinging, monitors, links, calls to a server of ours, remote calls. */
+/** Tests connections, pings, monitors, links, server calls and remote calls from a real Elixir node. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { hasElixir } from '../kit/elixir.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { COOKIE, OURS, startResponder } from './responder-kit.ts';
 
-/** `label` and the expression whose value is printed as `label: VALUE`. */
+/** Elixir expressions and their expected values. The script prints each value as `label: VALUE`. */
 const EXPRESSIONS: readonly (readonly [label: string, expression: string, expected: string])[] = [
   ['connect', 'Node.connect(ours)', 'true'],
   ['ping', ':net_adm.ping(ours)', ':pong'],
@@ -82,7 +82,7 @@ function startElixir(t: TestContext, epmdPort: number, script: string): Program 
   return startProgram(t, 'elixir', args, { ERL_EPMD_PORT: String(epmdPort) });
 }
 
-test('Elixir connects, pings, monitors, links, calls and spawns', async (t) => {
+test('an Elixir node can connect, ping, monitor, link, call and spawn', async (t) => {
   if (!hasElixir(t)) return;
   const { epmdPort } = await startResponder(t);
   const lines = EXPRESSIONS.map(([label, expression]) => `IO.puts("${label}: " <> inspect(${expression}))`);
@@ -101,7 +101,7 @@ test('Elixir connects, pings, monitors, links, calls and spawns', async (t) => {
   );
 });
 
-test('a visible node of ours is in Node.list()', async (t) => {
+test('a visible quorate node appears in Node.list()', async (t) => {
   if (!hasElixir(t)) return;
   const { epmdPort } = await startResponder(t, { more: ['--visible'] });
   const elixir = startElixir(

@@ -1,4 +1,4 @@
-/** Our nodes and real Erlang nodes in one cluster: both sides ping, send, monitor and link. */
+/** Tests a quorate node and a real Erlang node in one cluster. Both sides ping, send, monitor and link. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, isExit, isTagged, LocalNode, Pid, tuple, type Self } from '../../runtime/index.ts';
@@ -10,7 +10,7 @@ const cookie = 'interop-test';
 const PATIENCE = { timeoutMs: 60_000 };
 const ERLANG = 'e@127.0.0.1';
 
-/** Serves `{Pid, Request}` and, told `link`, links to a process that then exits. */
+/** An Erlang process that serves `{Pid, Request}`, and forwards any other message to the test as `{saw, Message}`. */
 const ERLANG_SERVICE = `
   Loop = fun Loop() ->
     receive
@@ -27,7 +27,7 @@ const ERLANG_SERVICE = `
   io:format("ready~n").`;
 
 for (const threads of SYSTEM_THREADS) {
-  test(`an Erlang node pings, monitors and links a process of ours, and the reverse (threads: ${threads})`, async (t) => {
+  test(`an Erlang node and a quorate node ping each other, and monitor and link each other's processes (threads: ${threads})`, async (t) => {
     if (!hasErlang(t)) return;
     const epmdPort = await freePort();
     const node = await LocalNode.start({ name: 'ts@127.0.0.1', cookie, threads, epmd: { port: epmdPort } });
@@ -70,7 +70,7 @@ for (const threads of SYSTEM_THREADS) {
   });
 }
 
-/** What the Erlang process got when ours ended: two DOWNs and an EXIT, each exactly once. */
+/** Asserts that the Erlang process received two DOWN messages and one EXIT message when `ours` exited. */
 async function sawAll(self: Self, ours: Pid, nameThere: unknown): Promise<void> {
   const reason = tuple(atom('why'), 1);
   const seen: unknown[][] = [];
@@ -101,7 +101,7 @@ async function oursSeesTheirs(self: Self, service: ReturnType<typeof tuple>): Pr
   assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
 }
 
-test('a node with another cookie is kept out, from either side', async (t) => {
+test('an Erlang node with a different cookie is rejected in both directions', async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
   const node = await LocalNode.start({ name: 'ts@127.0.0.1', cookie, threads: 0, epmd: { port: epmdPort } });

@@ -1,4 +1,4 @@
-/** Servers and supervisors of ours and Erlang's gen_server and supervisor modules, calling each other. */
+/** Tests calls between quorate's servers and supervisors and Erlang's gen_server and supervisor modules. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, Exit, isDown, LocalNode, tuple } from '../../runtime/index.ts';
@@ -23,7 +23,7 @@ class Echo extends GenServer<number> {
   }
 }
 
-/** Prints what each call comes to. */
+/** An Erlang script that prints the outcome of each call. */
 const CALLS = `
   Ts = {echo, 'tg@127.0.0.1'},
   Try = fun(What, F) -> io:format("~w: ~0p~n", [What, try {value, F()} catch exit:R -> {exit, R} end]) end,
@@ -56,13 +56,13 @@ const EXPECTED: readonly RegExp[] = [
 ];
 
 for (const threads of SYSTEM_THREADS) {
-  test(`gen_server and supervisor of Erlang work with ours, and ours with rex of Erlang (threads: ${threads})`, async (t) => {
+  test(`Erlang's gen_server and supervisor modules call quorate servers, and quorate calls Erlang's rex (threads: ${threads})`, async (t) => {
     if (!hasErlang(t)) return;
     const epmdPort = await freePort();
     const node = await LocalNode.start({ name: 'tg@127.0.0.1', cookie, threads, epmd: { port: epmdPort } });
     t.after(() => node.stop());
     const child = Echo.childSpec(undefined, { id: atom('echo'), name: 'echo' });
-    // From outside of any process: a tree that no process of ours is the parent of.
+    // The tree is started outside any process, so it does not depend on a process of the test.
     await Supervisor.startLink({ children: [child] }, { name: 'tree' });
     const erlang = startErlang(t, { name: ERLANG, cookie, epmdPort, run: CALLS });
     await erlang.printed(/done/);

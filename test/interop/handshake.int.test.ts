@@ -1,6 +1,6 @@
 /**
- * The contract's group `handshake`: raw sockets against the responder, as acceptor and as dialler. Whatever comes, it
- * goes on answering others.
+ * The contract's group `handshake`. Raw sockets test the responder as both the accepting and the connecting side. The
+ * responder must keep serving other nodes whatever the sockets send.
  */
 import assert from 'node:assert/strict';
 import { createServer, type Socket } from 'node:net';
@@ -40,7 +40,7 @@ async function challenged(attacker: Attacker): Promise<void> {
   await until(() => attacker.peer.received.some((body) => body[0] === 0x4e), 'the challenge');
 }
 
-test('a handshake that comes byte by byte is one, and frames may be glued to its last message', async (t) => {
+test('a handshake can arrive byte by byte, and its last message can share a write with the first frames', async (t) => {
   const raw = await RawNode.connect(t, port, 'other@127.0.0.1');
   const name = 'slow@127.0.0.1';
   const bytes = withLength16(encodeName({ name, flags: HIDDEN, creation: 99, hello: new Uint8Array(0) }));
@@ -49,10 +49,10 @@ test('a handshake that comes byte by byte is one, and frames may be glued to its
   await challenged(slow);
   const ping = frameOf([6, slow.pid(), atom(''), atom('conformance')], tuple(raw.pid(), raw.ref(), atom('ping')));
   slow.peer.reply(COOKIE, Buffer.concat([withLength32(ping), new Uint8Array(4)]));
-  assert.equal((await raw.next()).payload instanceof Array, true, 'the ping in the glued frame was answered');
+  assert.equal((await raw.next()).payload instanceof Array, true, 'the ping that followed the handshake got a reply');
 });
 
-test('the eleven mandatory flags, or their digest, are enough; without one of the eleven: not_allowed', async (t) => {
+test('the eleven mandatory flags or their digest suffice, and a peer that lacks one gets not_allowed', async (t) => {
   const mandatory = FLAGS.filter((flag) => flag.mandatory);
   const eleven = mandatory.reduce((bits, { bit }) => bits | bit, 0n);
   for (const [name, flags] of [['eleven@h', eleven] as const, ['digest@h', DIGEST] as const]) {
@@ -67,12 +67,12 @@ test('the eleven mandatory flags, or their digest, are enough; without one of th
   assert.equal(mandatory.length, 11);
 });
 
-test('a wrong digest ends the connection without an answer, and garbage and names that are none at once', async (t) => {
+test('a wrong digest, an invalid name or garbage closes the connection without a reply', async (t) => {
   const thief = new Attacker(t, 'thief@h', port, (peer) => peer.name('thief@h'));
   await challenged(thief);
   thief.peer.reply('another cookie');
   await thief.untilClosed('a wrong digest');
-  assert.ok(!thief.peer.received.some((body) => body[0] === 0x61), 'it proves nothing to who has proved nothing');
+  assert.ok(!thief.peer.received.some((body) => body[0] === 0x61), 'an unauthenticated peer gets no digest');
   for (const name of ['noat', '@x', 'a@', 'a@b@c', '', OURS]) {
     const attacker = new Attacker(t, name, port, (peer) => peer.name(name));
     await attacker.untilClosed(`the name ${name}`);
@@ -95,7 +95,7 @@ test('a wrong digest ends the connection without an answer, and garbage and name
   await answers(t);
 });
 
-test('handshakes that stop half-way are closed after seven seconds, at every step, while others get in', async (t) => {
+test('a handshake that stalls at any step is closed after seven seconds, while other nodes can connect', async (t) => {
   const silent = new Attacker(t, 'silent@h', port);
   const named = new Attacker(t, 'named@h', port, (peer) => peer.name('named@h'));
   const dripping = new Attacker(t, 'dripping@h', port, (peer) => peer.write(new Uint8Array([0])));
@@ -111,13 +111,13 @@ test('handshakes that stop half-way are closed after seven seconds, at every ste
     [silent, named, dripping, again].map(({ closed }) => closed),
     [false, false, false, false],
   );
-  await Promise.all([silent, named, dripping, again].map((one) => one.untilClosed('its seven seconds')));
+  await Promise.all([silent, named, dripping, again].map((one) => one.untilClosed('the handshake timeout')));
   const tookMs = performance.now() - from;
   assert.ok(tookMs > 6_500 && tookMs < 30_000, `closed after ${tookMs} ms`);
   assert.equal(await kept.ask(atom('ping')), atom('pong'));
 });
 
-test('a second connection of a name replaces the first when it has proved the cookie, not before', async (t) => {
+test('a second connection with the same name replaces the first only after it has proved the cookie', async (t) => {
   const first = await RawNode.connect(t, port, 'twice@h');
   const agent = await first.ask(atom('spawn_child'));
   const thief = new Attacker(t, 'twice@h', port, (peer) => peer.name('twice@h'));
@@ -141,11 +141,11 @@ test('a second connection of a name replaces the first when it has proved the co
   assert.equal(second.closed, false);
 });
 
-// The connecting side, against peers by hand.
+// The remaining tests make the responder connect to fake peers.
 
 type Step = (body: Uint8Array, socket: Socket) => Uint8Array[];
 
-/** A node by hand that EPMD knows, and that answers each handshake message by `step`. */
+/** Starts a fake node that registers with EPMD and replies to each handshake message by calling `step`. */
 async function startFake(t: TestContext, name: string, step: Step): Promise<void> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -156,7 +156,7 @@ async function startFake(t: TestContext, name: string, step: Step): Promise<void
       parser.push(bytes);
       for (let body = parser.next(); body !== null; body = parser.next()) {
         for (const answer of step(body.slice(), socket)) socket.write(answer);
-        // What follows the proof of the cookie is of no interest here.
+        // The test ignores everything after the proof of the cookie.
         if (body[0] === 0x72) return void socket.removeAllListeners('data');
       }
     });
@@ -180,7 +180,7 @@ const proof = (body: Uint8Array, cookie: string): Uint8Array =>
   withLength16(encodeAck(challengeDigest(cookie, parseReply(body)?.challenge ?? 0)));
 const isName = (body: Uint8Array): boolean => body[0] === 0x4e;
 
-/** What each does, and whether the responder is connected with it then. */
+/** The behavior of each fake peer, and whether the responder must end up connected to it. */
 const FAKES: Readonly<Record<string, { readonly step: (name: string) => Step; readonly connects: boolean }>> = {
   proper: {
     step: (name) => (body) => (isName(body) ? [status('ok'), challenge(name)] : [proof(body, COOKIE)]),
@@ -208,12 +208,12 @@ const FAKES: Readonly<Record<string, { readonly step: (name: string) => Step; re
   silent: { step: () => () => [], connects: false },
 };
 
-test('as the connecting side: only a peer that goes through the handshake and proves the cookie is connected', async (t) => {
+test('an outgoing connection succeeds only if the peer completes the handshake and proves the cookie', async (t) => {
   const raw = await RawNode.connect(t, port, 'asker@h');
   const found = Object.entries(FAKES).map(async ([what, { step, connects }]) => {
     const name = `${what}@127.0.0.1`;
     await startFake(t, name, step(name));
-    // An agent each: one that waits for its connection answers nobody.
+    // Each fake peer gets its own agent, because an agent does not reply while it waits for a connection.
     const asker = await RawNode.connect(t, port, `asks-${what}@h`);
     const agent = await asker.ask(atom('spawn_child'));
     assert.equal(await asker.ask(tuple(atom('connect'), atom(name)), agent as never), connects, what);
@@ -224,7 +224,7 @@ test('as the connecting side: only a peer that goes through the handshake and pr
   assert.equal(await raw.ask(atom('ping')), atom('pong'));
 });
 
-test('as the connecting side, told nok: it waits for the connection that the other one makes', async (t) => {
+test("after the status nok, the connecting node waits for the peer's own connection", async (t) => {
   const name = 'yields@127.0.0.1';
   let dialledBack: Promise<RawNode> | null = null;
   await startFake(t, name, () => {

@@ -1,7 +1,6 @@
 /**
- * The contract's groups `hostile`, `leaks` and `tick`: peers that have proved the cookie and do not behave, the same
- * work again and again, and silence. The responder lives on, in bounded memory, and a well-behaved node stays connected
- * with it and is answered all the while.
+ * The contract's groups `hostile`, `leaks` and `tick`: authenticated peers that misbehave, repeated workloads, and
+ * silent peers. The responder must survive in bounded memory and keep serving a well-behaved node throughout.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -20,7 +19,7 @@ import { unlessSoak } from '../kit/soak.ts';
 const MB = 1_000_000;
 const CONFORMANCE = tuple(atom('conformance'), atom(OURS));
 const PATIENCE = { timeoutMs: 60_000 };
-/** Memory is read from /proc. */
+/** The tests read memory usage from /proc. */
 const options = { skip: process.platform === 'linux' ? false : 'reads /proc' };
 const soak = { skip: unlessSoak || options.skip };
 
@@ -51,12 +50,12 @@ async function ask(self: Self, op: unknown, to: Parameters<Self['send']>[0] = CO
   return (answer as unknown as readonly unknown[])[1];
 }
 
-/** What a process of this machine holds in memory. */
+/** Returns the resident set size of an OS process. */
 function residentBytes(pid: number): number {
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024;
 }
 
-/** The good node is connected as it was from the beginning, and answered. */
+/** Asserts that the well-behaved node has never been disconnected and still gets replies. */
 async function assertUnharmed({ good, lost, responder }: World): Promise<void> {
   assert.equal(await good.run((self) => ask(self, atom('ping'))), atom('pong'));
   assert.deepEqual(lost, [], responder.program.output());
@@ -64,7 +63,7 @@ async function assertUnharmed({ good, lost, responder }: World): Promise<void> {
 
 const toConformance = (raw: RawNode): readonly unknown[] => [6, raw.pid(), atom(''), atom('conformance')];
 
-/** Whole control tuples that no node sends. */
+/** Returns control tuples that are well-formed terms but invalid in the protocol. */
 function wrongControls(raw: RawNode): readonly (readonly unknown[])[] {
   const [own, other] = [raw.pid(), raw.pid(2)];
   return [
@@ -94,7 +93,7 @@ function wrongControls(raw: RawNode): readonly (readonly unknown[])[] {
 }
 
 test(
-  'wrong control tuples, and frames that are cut, mutated or random, cost their connection at most',
+  'invalid control tuples and truncated, mutated or random frames at worst close their connection',
   options,
   async (t) => {
     const world = await start(t);
@@ -132,7 +131,7 @@ test(
   },
 );
 
-/** Payloads that announce more than they are, or are too much. */
+/** Returns payloads that declare a huge size or are nested too deeply. */
 function bombs(): Readonly<Record<string, Uint8Array>> {
   const deep = Buffer.concat([Buffer.alloc(5 * MB, Buffer.from('6c00000001', 'hex')), Buffer.alloc(MB, 106)]);
   return {
@@ -148,35 +147,39 @@ function bombs(): Readonly<Record<string, Uint8Array>> {
   };
 }
 
-test('allocation bombs, deep nesting and frames without end allocate nothing', options, async (t) => {
-  const world = await start(t);
-  const before = residentBytes(world.pid);
-  for (const [what, bytes] of Object.entries(bombs())) {
-    const raw = await RawNode.connect(t, world.port, `bomb${what.length}@h`);
-    raw.attacker.peer.frame(Buffer.concat([frameOf(toConformance(raw)), bytes]));
-    await raw.attacker.untilClosed(what);
-  }
-  for (const length of ['7fffffff', 'ffffffff']) {
-    const raw = await RawNode.connect(t, world.port, 'large@h');
-    raw.attacker.peer.write(Buffer.from(length, 'hex'));
-    await raw.attacker.untilClosed(`a frame of 0x${length} bytes`);
-  }
-  await assertUnharmed(world);
-  const grown = residentBytes(world.pid) - before;
-  t.diagnostic(`memory grew by ${(grown / MB).toFixed(1)} MB`);
-  assert.ok(grown < 100 * MB, `memory grew by ${grown / MB} MB`);
-});
+test(
+  'allocation bombs, deep nesting and oversized frames close the connection and use little memory',
+  options,
+  async (t) => {
+    const world = await start(t);
+    const before = residentBytes(world.pid);
+    for (const [what, bytes] of Object.entries(bombs())) {
+      const raw = await RawNode.connect(t, world.port, `bomb${what.length}@h`);
+      raw.attacker.peer.frame(Buffer.concat([frameOf(toConformance(raw)), bytes]));
+      await raw.attacker.untilClosed(what);
+    }
+    for (const length of ['7fffffff', 'ffffffff']) {
+      const raw = await RawNode.connect(t, world.port, 'large@h');
+      raw.attacker.peer.write(Buffer.from(length, 'hex'));
+      await raw.attacker.untilClosed(`a frame of 0x${length} bytes`);
+    }
+    await assertUnharmed(world);
+    const grown = residentBytes(world.pid) - before;
+    t.diagnostic(`memory grew by ${(grown / MB).toFixed(1)} MB`);
+    assert.ok(grown < 100 * MB, `memory grew by ${grown / MB} MB`);
+  },
+);
 
-test('floods of atoms and monitors end with the connection that sent them, or before', options, async (t) => {
+test('floods of atoms and monitors use bounded memory and do not affect other peers', options, async (t) => {
   const world = await start(t);
   const before = residentBytes(world.pid);
   const atoms = await RawNode.connect(t, world.port, 'atoms@h');
   for (let i = 0; i < 300 && !atoms.closed; i++) {
     const writer = new TermWriter();
-    // No op: it is kept in the log.
+    // The list is not a request, so the agent keeps it in its log.
     writer.term(Array.from({ length: 1_000 }, (_, n) => atom(`flood_${i}_${n}`)));
     atoms.attacker.peer.frame(Buffer.concat([frameOf(toConformance(atoms)), writer.copy()]));
-    await until(() => atoms.closed || atoms.attacker.socket.writableLength === 0, 'the socket to take it');
+    await until(() => atoms.closed || atoms.attacker.socket.writableLength === 0, 'the socket to drain');
   }
   await atoms.attacker.untilClosed('300,000 new atoms');
   assert.equal(await world.good.run((self) => ask(self, atom('clear'))), atom('ok'));
@@ -196,13 +199,13 @@ test('floods of atoms and monitors end with the connection that sent them, or be
   assert.ok(grown < 300 * MB, `memory grew by ${grown / MB} MB`);
 });
 
-test('a peer that does not read holds back who sends to it, and nobody else', options, async (t) => {
+test('a peer that does not read blocks only the processes that send to it', options, async (t) => {
   const world = await start(t);
   const before = residentBytes(world.pid);
   const deaf = await RawNode.connect(t, world.port, 'deaf@h');
   const agent = (await deaf.ask(atom('spawn_child'))) as never;
   deaf.attacker.socket.pause();
-  // Small enough to come in one part.
+  // The message is small enough to fit in one fragment.
   const text = 'x'.repeat(60_000);
   for (let i = 0; i < 600; i++)
     deaf.send([22, deaf.pid(), agent], tuple(deaf.pid(), deaf.ref(), tuple(atom('echo'), text)));
@@ -217,7 +220,7 @@ test('a peer that does not read holds back who sends to it, and nobody else', op
   assert.equal(await deaf.ask(atom('ping')), atom('pong'));
 });
 
-/** What programs do all day; all of it is over in the end. `isClean` false: what was sent is kept, for the control. */
+/** Runs one round of a typical workload. If `isClean` is false, the responder retains the messages, as a control. */
 async function work(world: World, t: TestContext, round: number, isClean = true): Promise<void> {
   const { good, port } = world;
   await good.run(async (self) => {
@@ -242,13 +245,13 @@ async function work(world: World, t: TestContext, round: number, isClean = true)
   }
 }
 
-/** What a round of work that is not clean leaves behind is 60 MB. */
+/** The most rounds to run. A round that is not clean retains 60 MB. */
 const ROUNDS_MAX = 12;
 const TWO_ROUNDS_MB = 60;
 
 /**
- * Does the same work until two more rounds add less than half of what they would leave behind, or there were too many
- * rounds. When the collector runs is its own affair, and later on a busy machine; what is kept is added in every round.
+ * Repeats the workload until two rounds add less than half of what two leaking rounds would add, or until `roundsMax`.
+ * Garbage collection can be late, especially on a busy machine, but a real leak grows in every round.
  */
 async function findLevel(
   t: TestContext,
@@ -269,18 +272,18 @@ async function findLevel(
   return { level: isLevel(), text };
 }
 
-test('the same work again and again: memory levels off', soak, async (t) => {
+test('memory usage levels off under a repeated workload', soak, async (t) => {
   const { level, text } = await findLevel(t, ROUNDS_MAX, true);
   assert.ok(level, text);
 });
 
-test('control: work that leaves something behind is noticed', soak, async (t) => {
+test('control: a workload that leaks memory is detected', soak, async (t) => {
   const { level, text } = await findLevel(t, 6, false);
   assert.ok(!level, text);
 });
 
 test(
-  'tick: an idle connection stays, a peer that is silent or frozen is gone in time and may return',
+  'an idle connection stays open, a silent or paused peer times out, and the paused peer can reconnect',
   options,
   async (t) => {
     const world = await start(t, ['--ticktime', '2000']);
@@ -295,13 +298,13 @@ test(
     assert.ok(tookMs > 1_500 && tookMs < 12_000, `closed after ${tookMs} ms`);
     await delay(2_500);
     assert.equal(ticking.closed, false);
-    assert.deepEqual(lost, [], 'the idle connection of a node that ticks by itself');
+    assert.deepEqual(lost, [], 'ticks keep the idle connection open');
     process.kill(pid, 'SIGSTOP');
     await delay(500);
     process.kill(pid, 'SIGCONT');
     await assertUnharmed(world);
     process.kill(pid, 'SIGSTOP');
-    await until(() => lost.length > 0, 'the frozen one to be gone');
+    await until(() => lost.length > 0, 'the paused node to time out');
     process.kill(pid, 'SIGCONT');
     assert.deepEqual(lost, ['net_tick_timeout']);
     assert.equal(await good.connect(OURS), true);

@@ -1,4 +1,4 @@
-/** Process groups across our scopes and Erlang's `pg`, with our node hidden (the default) and visible. */
+/** Tests process groups shared with Erlang's `pg`, with the quorate node hidden (the default) and visible. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
@@ -33,7 +33,7 @@ async function change(self: Self): Promise<readonly [string, string, number]> {
 }
 
 for (const hidden of [true, false]) {
-  test(`Erlang's pg and ours see each other's members (our node ${hidden ? 'hidden' : 'visible'})`, async (t) => {
+  test(`Erlang's pg and quorate's Pg see each other's members (${hidden ? 'hidden' : 'visible'} node)`, async (t) => {
     if (!hasErlang(t)) return;
     const epmdPort = await freePort();
     const node = await LocalNode.start({ name: 'tp@127.0.0.1', cookie, threads: 1, hidden, epmd: { port: epmdPort } });
@@ -55,7 +55,7 @@ for (const hidden of [true, false]) {
       await Pg.join(atom('ours'), self.pid);
       assert.deepEqual(await change(self), ['join', 'ours', 1]);
       await erlang.printed(/^again$/m);
-      // It ends on the Erlang side: both of its memberships go.
+      // The Erlang member exits, which removes both of its memberships.
       assert.deepEqual(await change(self), ['leave', 'late', 1]);
       assert.deepEqual(await change(self), ['leave', 'late', 1]);
     });
@@ -64,7 +64,7 @@ for (const hidden of [true, false]) {
   });
 }
 
-test('a scope says nothing to erl_call, which would take that for its answer', async (t) => {
+test('a scope sends nothing to erl_call, which would mistake the message for its reply', async (t) => {
   if (!hasErlang(t)) return;
   const port = await freePort();
   const modules = { groups: { count: async () => (await Pg.getMembers('none')).length } };

@@ -1,6 +1,6 @@
 /**
- * A node by hand that has proved the cookie to the responder: it sends control messages as they stand, and reads what
- * comes as terms.
+ * A hand-written node that authenticates with the responder, sends control messages verbatim and decodes the incoming
+ * frames as terms.
  */
 import type { TestContext } from 'node:test';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
@@ -19,14 +19,14 @@ export const CREATION = 99;
 const FRAGMENTS = flagBit('FRAGMENTS');
 const PATIENCE_MS = 60_000;
 
-/** What came in one frame. */
+/** The decoded contents of one frame. */
 export interface Came {
   /** The control tuple. */
   readonly control: readonly unknown[];
   readonly payload: unknown;
 }
 
-/** Where the responder listens. */
+/** Looks up the responder's port in EPMD. */
 export async function portOf(responder: Responder): Promise<number> {
   const ask = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port: responder.epmdPort } };
   const found = await askPort(ask, OURS.split('@')[0] as string);
@@ -34,7 +34,7 @@ export async function portOf(responder: Responder): Promise<number> {
   return found.port;
 }
 
-/** A frame of header, control tuple and payload. */
+/** Encodes a frame with a distribution header, a control tuple and a payload. */
 export function frameOf(control: readonly unknown[], ...payload: readonly unknown[]): Uint8Array {
   const writer = new TermWriter();
   for (const byte of [131, 68, 0]) writer.u8(byte);
@@ -42,7 +42,7 @@ export function frameOf(control: readonly unknown[], ...payload: readonly unknow
   return writer.copy();
 }
 
-/** The same as nodes write it that have not agreed on fragments: with a version byte before each term. */
+/** Encodes a frame for nodes that have not negotiated fragments, with a version byte before each term. */
 export function plainFrameOf(...terms: readonly unknown[]): Uint8Array {
   const writer = new TermWriter();
   writer.u8(112);
@@ -66,7 +66,7 @@ export class RawNode {
     this.#hasHeaders = hasHeaders;
   }
 
-  /** Comes through the handshake. */
+  /** Connects and completes the handshake. */
   static async connect(
     t: TestContext,
     port: number,
@@ -77,7 +77,7 @@ export class RawNode {
     const { peer } = attacker;
     const isChallenged = (): boolean => peer.received.some((body) => body[0] === 0x4e);
     await until(() => isChallenged() || peer.lastStatus === 'alive', `the challenge for ${name}`);
-    // that of a test before, whose end is not yet known there
+    // The status `alive` means that the responder has not yet noticed that an earlier test's connection closed.
     if (!isChallenged()) peer.status('true');
     await until(isChallenged, `the challenge for ${name}`);
     peer.reply(COOKIE);
@@ -88,7 +88,7 @@ export class RawNode {
     return this.attacker.closed;
   }
 
-  /** A pid of this node. */
+  /** Returns a pid of this node. */
   pid(count = 1, creation: number = CREATION): Pid {
     return new Pid(nameAtom(this.name), count, 0, creation);
   }
@@ -103,7 +103,7 @@ export class RawNode {
     peer.frame(this.#hasHeaders ? frameOf(control, ...payload) : plainFrameOf(tuple(...control), ...payload));
   }
 
-  /** The next frame, in the order they came. */
+  /** Waits for the next frame that is not a tick. */
   async next(): Promise<Came> {
     const { received } = this.attacker.peer;
     const find = (): boolean => {
@@ -116,7 +116,7 @@ export class RawNode {
     return parse(received[this.#taken - 1] as Uint8Array);
   }
 
-  /** Asks an agent, by pid or by its name `conformance`; what came before the answer is in `before`. */
+  /** Calls the agent `to`, or by default `conformance`. Frames that precede the reply are appended to `before`. */
   async ask(op: unknown, to?: Pid, before: Came[] = []): Promise<unknown> {
     const ref = this.ref();
     const control = to === undefined ? [6, this.pid(), atom(''), atom('conformance')] : [22, this.pid(), to];
@@ -132,7 +132,7 @@ export class RawNode {
   async #proved(): Promise<this> {
     const { received } = this.attacker.peer;
     const isThrough = (): boolean => this.closed || received.some((body) => body[0] === 0x61);
-    await until(isThrough, 'the proof of the other side');
+    await until(isThrough, 'the digest of the responder');
     this.#taken = received.findIndex((body) => body[0] === 0x61) + 1;
     return this;
   }

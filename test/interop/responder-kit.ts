@@ -1,6 +1,6 @@
 /**
- * What the interoperability tests share: the responder as a program of its own, and Erlang nodes that have the module
- * `contract`.
+ * Helpers for the interoperability tests. They start the responder in its own OS process, and Erlang nodes that have
+ * loaded the module `contract`.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -25,7 +25,7 @@ export interface Responder {
   readonly epmdPort: number;
 }
 
-/** The node under test. Without `epmdPort` it serves EPMD on a free port. */
+/** Starts the node under test. Without `epmdPort`, the node serves EPMD on a free port. */
 export async function startResponder(test: Owner, options: ResponderOptions = {}): Promise<Responder> {
   const { epmdPort = await freePort(), name = OURS, more = [] } = options;
   const path = fileURLToPath(new URL('../conformance/main.js', import.meta.url));
@@ -37,7 +37,7 @@ export async function startResponder(test: Owner, options: ResponderOptions = {}
 
 let compiled: string | undefined;
 
-/** Compiles the Erlang module beside the test sources, once, into a folder that is gone when this process ends. */
+/** Compiles contract.erl once, into a temporary directory that is removed on exit. */
 function compile(): string {
   if (compiled !== undefined) return compiled;
   const folder = mkdtempSync(join(tmpdir(), 'contract-'));
@@ -49,7 +49,7 @@ function compile(): string {
   return folder;
 }
 
-/** Drives the responder through groups of the contract; resolves to what the Erlang node printed. */
+/** Runs groups of the contract against the responder, and resolves to the output of the Erlang node. */
 export async function driveContract(
   test: TestContext,
   epmdPort: number,

@@ -1,6 +1,6 @@
 /**
- * The contract's group `signals`: each control message to the responder as raw bytes, and its exact answer; the link
- * protocol step by step.
+ * The contract's group `signals`. Each test sends raw control messages to the responder and checks the exact replies,
+ * including each step of the link protocol.
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -28,12 +28,12 @@ async function another(raw: RawNode): Promise<Pid> {
   return (await raw.ask(atom('spawn_child'))) as Pid;
 }
 
-/** Tells an agent to end; that is not answered. */
+/** Tells an agent to exit. The agent does not reply. */
 function end(raw: RawNode, agent: Pid, reason: unknown): void {
   raw.send([22, raw.pid(9), agent], tuple(raw.pid(9), raw.ref(), tuple(atom('exit'), reason)));
 }
 
-/** All that comes until the answer to a ping, which comes after what was asked for before. */
+/** Sends a ping and returns the frames that precede its reply. They include the effects of all earlier requests. */
 async function untilQuiet(raw: RawNode): Promise<readonly Came[]> {
   const before: Came[] = [];
   await raw.ask(atom('ping'), undefined, before);
@@ -45,7 +45,7 @@ function assertCame({ control, payload }: Came, expected: readonly unknown[], re
   assert.deepEqual(payload, reason);
 }
 
-/** Ended, and every consequence of its end over. */
+/** Returns the pid of an agent whose exit has been fully processed. */
 async function deadAgent(raw: RawNode): Promise<Pid> {
   const dead = await another(raw);
   const ref = raw.ref();
@@ -55,7 +55,7 @@ async function deadAgent(raw: RawNode): Promise<Pid> {
   return dead;
 }
 
-test('a monitor of what is not there is answered with noproc, by pid with the pid, by name with the name', async (t) => {
+test('a monitor of a nonexistent process gets a DOWN with noproc that repeats the pid or the name', async (t) => {
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
   const old = new Pid(agent.nodeAtom, agent.id, agent.serial, agent.creation + 1);
@@ -66,7 +66,7 @@ test('a monitor of what is not there is answered with noproc, by pid with the pi
   }
 });
 
-test('a DOWN carries the reason as payload, and none comes after a demonitor', async (t) => {
+test('a DOWN carries the reason as its payload, and no DOWN follows a demonitor', async (t) => {
   const { raw, agent } = await start(t);
   const [first, second] = [raw.ref(), raw.ref()];
   raw.send([19, raw.pid(), agent, first]);
@@ -77,7 +77,7 @@ test('a DOWN carries the reason as payload, and none comes after a demonitor', a
   assert.deepEqual(await untilQuiet(raw), []);
 });
 
-test('a link to what is not there is an EXIT noproc; a link ends with the EXIT of the one that ends', async (t) => {
+test('a link to a dead process gets an EXIT with noproc, and a linked process sends one EXIT when it exits', async (t) => {
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
   raw.send([1, raw.pid(), dead]);
@@ -89,7 +89,7 @@ test('a link to what is not there is an EXIT noproc; a link ends with the EXIT o
   assert.deepEqual(await untilQuiet(raw), []);
 });
 
-test('every unlink with an id is acknowledged with that id, also of dead and never linked processes; the old one is not', async (t) => {
+test('an unlink with an id is acknowledged even for a dead or unlinked process, and a legacy unlink is not', async (t) => {
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
   const nobody = new Pid(agent.nodeAtom, 12_345_678, 0, agent.creation);
@@ -105,25 +105,25 @@ test('every unlink with an id is acknowledged with that id, also of dead and nev
   assert.deepEqual(await untilQuiet(raw), []);
 });
 
-test('an unlink of theirs that is not acknowledged: our links are ignored until it is, and a link of theirs forgets it', async (t) => {
+test('the responder ignores an incoming link while its own unlink is unacknowledged', async (t) => {
   const { raw, agent } = await start(t);
   const own = raw.pid(5);
   const linked: Came[] = [];
   await raw.ask(tuple(atom('link'), own), agent, linked);
-  // It comes before the answer or after it.
+  // The link signal can arrive before or after the reply.
   assertCame([...linked, ...(await untilQuiet(raw))][0] as Came, [1, agent, own]);
   const before: Came[] = [];
   await raw.ask(tuple(atom('unlink'), own), agent, before);
   const unlink = before.concat(await untilQuiet(raw)).find(({ control }) => control[0] === 35) as Came;
   assert.deepEqual([unlink.control[2], unlink.control[3]].map(String), [agent, own].map(String));
-  // Crossing: ours went off before their unlink came in. It makes no link.
+  // This link crosses the responder's unlink on the wire, so it must not create a link.
   raw.send([1, own, agent]);
   raw.send([36, unlink.control[1], own, agent]);
   end(raw, agent, BOOM);
   assert.deepEqual(await untilQuiet(raw), []);
 });
 
-test('exit signals: kill is killed, normal is ignored, a trapped one is a message; the old and the traced forms are understood', async (t) => {
+test('kill, normal and trapped exit signals behave as in Erlang, and legacy and traced forms are accepted', async (t) => {
   const { raw, agent } = await start(t);
   const token = tuple(0, 1, 2);
   await raw.ask(tuple(atom('trap'), true), agent);
@@ -146,7 +146,7 @@ test('exit signals: kill is killed, normal is ignored, a trapped one is a messag
   assertCame(await raw.next(), [28, agent, raw.pid(), ref], Exit.killed);
 });
 
-test('messages in every form arrive in their order: by pid, by name, to an alias, traced, old; to the dead they are lost', async (t) => {
+test('messages arrive in order in every form of send, and messages to nonexistent receivers are dropped', async (t) => {
   const { raw, agent } = await start(t);
   const token = tuple(0, 1, 2);
   assert.equal(await raw.ask(tuple(atom('register'), atom('by_name')), agent), atom('ok'));
@@ -163,7 +163,7 @@ test('messages in every form arrive in their order: by pid, by name, to an alias
   assert.deepEqual(await raw.ask(atom('log'), agent), [1, 2, 3, 4, 5, 6]);
 });
 
-test('a message in parts is put together, with others between its parts', async (t) => {
+test('a fragmented message is reassembled when other messages arrive between its fragments', async (t) => {
   const { raw, agent } = await start(t);
   const whole = Buffer.from(frameOf([22, raw.pid(), agent], 'x'.repeat(1_000))).subarray(2);
   const header = (kind: number, left: number): Buffer => {
@@ -181,7 +181,7 @@ test('a message in parts is put together, with others between its parts', async 
   assert.deepEqual(await raw.ask(atom('log'), agent), ['between', 'x'.repeat(1_000)]);
 });
 
-test('a spawn request is always answered: with the pid, linked and monitored as asked, or with why not', async (t) => {
+test('a spawn request gets either an error or a pid that is linked and monitored as requested', async (t) => {
   const { raw } = await start(t);
   const request = (module: string, fn: string, options: readonly unknown[]): ReturnType<RawNode['ref']> => {
     const ref = raw.ref();
@@ -205,7 +205,7 @@ test('a spawn request is always answered: with the pid, linked and monitored as 
   );
 });
 
-test('ends of their processes in every form, old and traced: DOWN and EXIT have the reason', async (t) => {
+test('DOWN and EXIT messages carry the reason in every form of the signal, including legacy and traced forms', async (t) => {
   const { raw, agent } = await start(t);
   const token = tuple(0, 1, 2);
   await raw.ask(tuple(atom('trap'), true), agent);

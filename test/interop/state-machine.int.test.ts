@@ -1,4 +1,4 @@
-/** A state machine of ours called by Erlang's gen_statem module, and a gen_statem of Erlang called by ours. */
+/** Tests calls in both directions between `GenStateMachine` and Erlang's gen_statem. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, LocalNode, tuple, type Pid } from '../../runtime/index.ts';
@@ -13,7 +13,7 @@ const ERLANG = 'es@127.0.0.1';
 
 type Requests = Call<unknown, unknown>;
 
-/** Postpones `close` until it is open. */
+/** A door that postpones `close` until it is open. */
 class Door extends GenStateMachine<string, number, Requests> {
   override init(): MachineInit<string, number> {
     return Transition.start('closed', 0);
@@ -72,7 +72,7 @@ const EXPECTED: readonly RegExp[] = [
   /^nobody: \{exit,\{noproc,\{gen_statem,call,/m,
 ];
 
-test('gen_statem of Erlang works with our machines, and ours with those of Erlang', async (t) => {
+test('gen_statem can call a GenStateMachine, and GenStateMachine can call a gen_statem', async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
   const node = await LocalNode.start({ name: OURS, cookie, threads: 1, epmd: { port: epmdPort } });

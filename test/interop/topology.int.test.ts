@@ -1,6 +1,6 @@
 /**
- * A node of ours among several real Erlang nodes that are connected with each other: nobody is cut off from anybody who
- * lives.
+ * Tests a quorate node in a mesh of real Erlang nodes. The loss of one node or connection must not disconnect any other
+ * pair of nodes.
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -16,7 +16,7 @@ const PATIENCE = { timeoutMs: 60_000 };
 const A = 'a@127.0.0.1';
 const B = 'b@127.0.0.1';
 
-/** Applies functions for whoever asks. */
+/** An Erlang process that applies any function on request. */
 const SERVICE = `
   Loop = fun Loop() ->
     receive {From, Ref, M, F, A} -> From ! {Ref, apply(M, F, A)}, Loop() end
@@ -55,20 +55,20 @@ const connected = async (self: Self, where: string): Promise<string[]> =>
     .map(({ name }) => name)
     .sort();
 
-/** Waits until something is so, and then for as long as a mistaken disconnection would take. */
+/** Waits for a condition, and then checks that it holds for one second, long enough for a wrong disconnect to show. */
 async function settles(isSo: () => Promise<boolean>): Promise<void> {
   await until(isSo);
   for (const endsAt = Date.now() + 1000; Date.now() < endsAt;) {
     await new Promise((resolve) => setTimeout(resolve, 50));
-    assert.ok(await isSo(), `so, and then not any more: ${isSo.toString()}`);
+    assert.ok(await isSo(), `the condition stopped holding: ${isSo.toString()}`);
   }
 }
 
-/** What is the same for both is tried with a hidden node, as ours are by default. */
+/** Nodes are hidden by default, so only the soak tier repeats these tests with a visible node. */
 for (const hidden of isSoak ? [true, false] : [true]) {
   const kind = hidden ? 'hidden' : 'visible';
 
-  test(`${kind}: an Erlang node that is killed is gone, and nobody else is`, async (t) => {
+  test(`killing an Erlang node disconnects no other node (${kind})`, async (t) => {
     if (!hasErlang(t)) return;
     const { node, programs } = await startWorld(t, hidden);
     await node.run(async (self) => {
@@ -80,18 +80,18 @@ for (const hidden of isSoak ? [true, false] : [true]) {
     });
   });
 
-  test(`${kind}: an Erlang node that leaves us stays with the others, who stay with us`, async (t) => {
+  test(`an Erlang node that disconnects from the quorate node affects no other connection (${kind})`, async (t) => {
     if (!hasErlang(t)) return;
     const { node } = await startWorld(t, hidden);
     await node.run(async (self) => {
-      // An answer after it would connect again.
+      // The disconnect is delayed, because a reply sent after it would reconnect the nodes.
       await call(self, A, 'timer', 'apply_after', [50, atom('erlang'), atom('disconnect_node'), [node.nodeAtom]]);
       await settles(async () => node.nodes().join() === B && (await connected(self, B)).includes(A));
       assert.deepEqual(await connected(self, B), [A, node.name]);
     });
   });
 
-  test(`${kind}: two Erlang nodes that leave each other both stay with us`, async (t) => {
+  test(`two Erlang nodes that disconnect from each other stay connected to the quorate node (${kind})`, async (t) => {
     if (!hasErlang(t)) return;
     const { node } = await startWorld(t, hidden);
     await node.run(async (self) => {
@@ -102,7 +102,7 @@ for (const hidden of isSoak ? [true, false] : [true]) {
     });
   });
 
-  test(`${kind}: global names and locks of the Erlang nodes go on working while we are there`, async (t) => {
+  test(`global names and locks keep working on Erlang nodes that are connected to a quorate node (${kind})`, async (t) => {
     if (!hasErlang(t)) return;
     const { node } = await startWorld(t, hidden);
     await node.run(async (self) => {
@@ -116,7 +116,7 @@ for (const hidden of isSoak ? [true, false] : [true]) {
   });
 }
 
-test('pids of a third node work wherever they come from, connecting as needed', async (t) => {
+test('a pid received through a third node is usable, and sending to it connects on demand', async (t) => {
   if (!hasErlang(t)) return;
   const { node, programs } = await startWorld(t, true);
   await node.run(async (self) => {
@@ -132,7 +132,7 @@ test('pids of a third node work wherever they come from, connecting as needed', 
     self.send(theirs, tuple(self.pid, ref, atom('erlang'), atom('node'), []));
     const answer = (await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), PATIENCE)) as unknown[];
     assert.equal(answer[1], atom(B));
-    // Ours, through a third: B sends to a pid that A told it.
+    // The same holds for a local pid: B sends to a pid that it learned from A.
     const told = tuple(atom('told'), 1);
     await call(self, A, 'rpc', 'call', [atom(B), atom('erlang'), atom('send'), [self.pid, told]]);
     assert.ok(isTagged(await self.receive((m) => isTagged(m, atom('told')), PATIENCE), atom('told')));
@@ -143,7 +143,7 @@ test('pids of a third node work wherever they come from, connecting as needed', 
   });
 });
 
-test('an Erlang node that comes back is another: its former pids are dead, its new ones are not', async (t) => {
+test('after an Erlang node restarts, its old pids are dead and its new pids work', async (t) => {
   if (!hasErlang(t)) return;
   const { node, programs, epmdPort } = await startWorld(t, true);
   await node.run(async (self) => {
@@ -157,11 +157,11 @@ test('an Erlang node that comes back is another: its former pids are dead, its n
     self.send(old, tuple(self.pid, self.makeRef(), atom('erlang'), atom('node'), []));
     const ref = self.monitor(old);
     assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noproc);
-    await assert.rejects(self.receive({ timeoutMs: 200 }), 'nobody answered for the dead');
+    await assert.rejects(self.receive({ timeoutMs: 200 }), 'a message to the old pid got a reply');
   });
 });
 
-test('the last thing: a node of ours that is killed is noconnection, and comes back as another', async (t) => {
+test('Erlang sees noconnection when a quorate node is killed, and a new incarnation after it restarts', async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
   const keeper = await LocalNode.start({ name: 'k@127.0.0.1', cookie: COOKIE, threads: 0, epmd: { port: epmdPort } });

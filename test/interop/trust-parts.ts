@@ -1,13 +1,13 @@
-/** What the test of trust runs on another thread too. */
+/** The code that trust.int.test.ts also runs on a worker thread. */
 import type { Self } from '../../runtime/index.ts';
 import { Agent, Supervisor } from '../../supervisors/index.ts';
 
-/** A supervisor of whatever it is told. */
+/** A supervisor that takes its children from its argument. */
 export class AnyTree extends Supervisor {
   static readonly module: string = import.meta.url;
 }
 
-/** An agent of this thread, which stays as long as the process that started it. */
+/** Starts a linked agent on this thread and waits forever. */
 export async function holdAgent(self: Self, name: string): Promise<void> {
   await Agent.startLink(() => 40, { self, name });
   await self.receive(() => false);

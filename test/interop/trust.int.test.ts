@@ -1,7 +1,7 @@
 /**
- * What an Erlang node with the cookie cannot do: have this node load a module that its application did not register.
- * Each way in names a module that leaves a file when it is loaded; the same modules leave theirs when this node itself
- * names them.
+ * Tests that an Erlang node with the cookie cannot make a node load a module that the application did not register.
+ * Each attack names a module that creates a file when it is loaded. As a control, the node then names such modules
+ * itself, and the files must appear.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
@@ -17,11 +17,11 @@ import { AnyTree } from './trust-parts.ts';
 const cookie = 'trust';
 const PARTS = new URL('./trust-parts.js', import.meta.url).href;
 
-/** A module that leaves `file` in the folder when it is loaded; short enough for an atom. */
+/** Returns the URL of a module that creates `file` when it is loaded. The URL is short enough for an atom. */
 const trap = (folder: string, file: string): string =>
   `data:text/javascript,import{writeFileSync as w}from'node:fs';w('${folder}/${file}','');export const f=()=>1`;
 
-/** Forged calls say that they come from a process of the node itself, which then gets the answers. */
+/** The Erlang script. Its forged calls claim to come from a process on the target node, which gets the replies. */
 const attack = (folder: string): string => `
   Node = 'tn@127.0.0.1',
   [Before, Behind] = string:split("${trap(folder, '|')}", "|"),
@@ -97,7 +97,7 @@ by_module: notsup
 constructor: notsup
 proto: notsup`;
 
-/** Everything that takes requests, under the names that the attack uses. */
+/** Starts every kind of server that accepts requests, under the names that the attack uses. */
 async function startTargets(self: Self): Promise<void> {
   await Registry.startLink({ name: 'rooms', keys: 'unique' }, { self });
   await Supervisor.startLink({ children: [PlacedCounter.childSpec(1)] }, { self, name: 'sup' });
@@ -112,10 +112,10 @@ async function startTargets(self: Self): Promise<void> {
   await ChildStarter.startLink({ tree: AnyTree }, { self, name: 'starter' });
   for (const name of ['agent1', 'agent2', 'agent3', 'agent4']) await Agent.start(() => 40, { self, name });
   await self.spawn(PARTS, 'holdAgent', ['agent_there'], { thread: 1 });
-  await until(() => self.whereis('agent_there') !== undefined, 'there is no agent on the other thread');
+  await until(() => self.whereis('agent_there') !== undefined, 'the agent on the worker thread');
 }
 
-/** Names modules itself, in the ways that were refused to the other node. */
+/** Loads modules from the local node, through requests that the remote node was refused. */
 async function loadOwn(self: Self, folder: string): Promise<void> {
   const start = (file: string): { module: string; exported: string } => ({ module: trap(folder, file), exported: 'f' });
   const tree = (file: string): object => ({ children: [{ id: 1, start: start(file) }] });
@@ -125,7 +125,7 @@ async function loadOwn(self: Self, folder: string): Promise<void> {
   await Supervisor.startDynamicChild('many_there', [tree('own-many-there')], { self }).catch(() => undefined);
 }
 
-test('an Erlang node can have no module loaded that was not registered, by no request, argument or name', async (t) => {
+test('no request, argument or name lets an Erlang node load a module that is not registered', async (t) => {
   if (!hasErlang(t)) return;
   const folder = await mkdtemp('/tmp/tn-');
   t.after(() => rm(folder, { recursive: true }));
@@ -145,7 +145,7 @@ test('an Erlang node can have no module loaded that was not registered, by no re
     self.register('targets');
     await self.receive(() => false);
   });
-  await until(() => node.whereis('targets')?.equals(targets) === true, 'the targets do not stand');
+  await until(() => node.whereis('targets')?.equals(targets) === true, 'the target servers to start');
   const erl = startErlang(t, { name: 'te@127.0.0.1', cookie, epmdPort, run: attack(folder) });
   await erl.printed(/^over: ok$/m, 300_000);
   assert.ok(erl.output().includes(ANSWERS.trim()), erl.output());

@@ -1,6 +1,6 @@
 /**
- * Two copies of the library in one program, as two versions in node_modules are: said at once, and by what fails
- * because of it.
+ * Tests two copies of the library in one application, as with two versions in node_modules. Loading the second copy
+ * must emit a warning, and the errors that it causes must mention it.
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { startProgram, type Program } from '../kit/programs.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** Runs a program in which `first` and `second` are two copies, or twice the same one. */
+/** Runs a script in which `first` and `second` are two copies of the library, or with `same` the same copy. */
 function run(t: TestContext, body: string, options: { same?: boolean; args?: string[] } = {}): [Program, string[]] {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-copies-')));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -33,7 +33,7 @@ function run(t: TestContext, body: string, options: { same?: boolean; args?: str
 
 const countOf = (output: string, text: string): number => output.split(text).length - 1;
 
-test('a second copy is warned of once, with both places and what to do', async (t) => {
+test('a second copy causes one warning that gives both paths and the remedy', async (t) => {
   const [program, [one, two]] = run(t, '');
   assert.equal(await program.ended(), 0);
   assert.equal(countOf(program.output(), '[QUORATE_COPIES] Warning'), 1, program.output());
@@ -41,13 +41,13 @@ test('a second copy is warned of once, with both places and what to do', async (
   assert.match(program.output(), /Install a single version: `npm ls quorate`/);
 });
 
-test('one copy loaded by two modules is not', async (t) => {
+test('importing the same copy twice causes no warning', async (t) => {
   const [program] = run(t, 'await first.LocalNode.start({ threads: 0 }).then((node) => node.stop());', { same: true });
   assert.equal(await program.ended(), 0);
   assert.equal(program.output(), 'done\n');
 });
 
-test('two in one bundle are warned of, but not a bundle that is evaluated again', async (t) => {
+test('two copies in one bundle cause a warning, but a bundle that is evaluated twice does not', async (t) => {
   const [unbundled, places] = run(t, '');
   await unbundled.ended();
   for (const [count, file] of [
@@ -68,7 +68,7 @@ test('two in one bundle are warned of, but not a bundle that is evaluated again'
   }
 });
 
-test('what fails because of it says so', async (t) => {
+test('errors caused by a second copy mention that copy', async (t) => {
   const body = `
     const node = await first.LocalNode.start({ threads: 0 });
     const tried = (fn) => { try { fn(); } catch (error) { console.log(error.code + ': ' + error.message); } };
@@ -94,7 +94,7 @@ test('what fails because of it says so', async (t) => {
   assert.match(said[5] ?? '', /a Pid from another copy of quorate at message\.other/);
 });
 
-test('side by side, each with a node of its own, they work, and the warning can be switched off', async (t) => {
+test('two copies work side by side with one node each, and the warning can be disabled', async (t) => {
   const body = `
     const nodes = [await first.LocalNode.start({ threads: 1 }), await second.LocalNode.start({ threads: 1 })];
     for (const node of nodes) console.log(await node.run(async (self) => { self.send(self.pid, 'mine'); return self.receive(); }));
@@ -104,7 +104,7 @@ test('side by side, each with a node of its own, they work, and the warning can 
   assert.equal(program.output(), 'mine\nmine\ndone\n');
 });
 
-test('the store of a copy that has no node says so too', async (t) => {
+test('the no_node error of the store mentions the other copy', async (t) => {
   const body = `const { PaxosKV } = await import('${new URL('../../kv/index.js', import.meta.url).href}');
     await PaxosKV.get('key').then(console.log, console.log);`;
   const [program] = run(t, body);

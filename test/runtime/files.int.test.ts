@@ -1,4 +1,4 @@
-/** What real files do that simulated ones do not. */
+/** Tests the behavior of real files that the simulated disk does not reproduce. */
 import assert from 'node:assert/strict';
 import { readFile, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -55,7 +55,7 @@ test('a missing directory is empty, but a link to a missing volume is an error',
   await assert.rejects(folder.list(), /volume/);
 });
 
-test('the name of each new directory is synced, also after that has failed once', async (t) => {
+test('the parent of each new directory is synced, even if an earlier sync failed', async (t) => {
   const directory = temporaryDirectory(t);
   const sync = t.mock.method(IoFile.prototype, 'sync');
   await makeFolder(join(directory, 'buckets', 'one'));

@@ -1,3 +1,4 @@
+/** Tests that untrusted strings cannot forge or flood log lines, or control a terminal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { format } from 'node:util';
@@ -10,19 +11,19 @@ import { atom } from '../../runtime/term/atom.ts';
 import { plainLines, plainText } from '../../runtime/plain-text.ts';
 import { LogRecorder } from '../kit/log.ts';
 
-test('characters that a terminal obeys are shown by their number, others as they are', () => {
+test('control characters are escaped, and other characters are unchanged', () => {
   assert.equal(plainText('a\u001b[2J\r\nb\u0085\u2028\u202ec'), 'a\\u001b[2J\\u000d\\u000ab\\u0085\\u2028\\u202ec');
   assert.equal(plainText('\u200f\u061c'), '\\u200f\\u061c');
   assert.equal(plainText('größer als 5 € 👨‍👩‍👧'), 'größer als 5 € 👨‍👩‍👧');
 });
 
-test('long texts are cut, and lines after the first are indented', () => {
+test('long strings are truncated, and lines after the first are indented', () => {
   assert.equal(plainText('x'.repeat(20), 5), 'xxxxx...');
   assert.match(plainLines('\n'.repeat(1e6)), /^(\n {4}){200}\.\.\.$/);
   assert.equal(plainLines('first\n2026 error forged\n    at here'), 'first\n    2026 error forged\n    at here');
 });
 
-test('the same line comes once a minute, and only so many different ones', () => {
+test('a repeated log line is admitted once a minute, and the number of distinct lines is limited', () => {
   let now = 0;
   const limit = new LogLimit(() => now);
   assert.deepEqual([limit.admits('a'), limit.admits('a'), limit.admits('b')], [true, false, true]);
@@ -32,7 +33,7 @@ test('the same line comes once a minute, and only so many different ones', () =>
   assert.equal(limit.admits('a'), true);
 });
 
-test('a flood of wrong proofs does not hide that a node has lost its name', (t) => {
+test('a flood of bad_cookie reports does not suppress the report that a node lost its name', (t) => {
   const log = new LogRecorder();
   t.after(logReports(atom('a@h'), 1, log.logger, () => 0));
   for (let i = 0; i < 100; i++) distChannel.publish({ node: 'a@h', peer: `n${i}@h`, code: 'bad_cookie', message: '' });
@@ -43,7 +44,7 @@ test('a flood of wrong proofs does not hide that a node has lost its name', (t) 
   );
 });
 
-test('what console prints of the fields of a line has no control characters either', async (t) => {
+test('the fields of a log line reach a console logger without control characters', async (t) => {
   let printed = '';
   const print = (...args: unknown[]): string => (printed += format(...args));
   const node = await LocalNode.start({ threads: 0, logger: { info: print, warn: print, error: print } });
@@ -54,7 +55,7 @@ test('what console prints of the fields of a line has no control characters eith
   assert.doesNotMatch(printed.replaceAll('\n', ''), /\p{Cc}/u);
 });
 
-test('a newline in an atom, or in a text that is a reason, makes no line in a crash report', async (t) => {
+test('a newline in an exit reason cannot forge a line in a crash report', async (t) => {
   const lines: string[] = [];
   const node = await LocalNode.start({ threads: 0, logger: (_level, text) => void lines.push(text) });
   t.after(() => node.stop());

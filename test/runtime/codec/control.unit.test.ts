@@ -1,3 +1,4 @@
+/** Tests the encoding and validation of the distribution protocol's control messages. */
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
 import { completeSignal, readControl, signalPayload, writeControl } from '../../../runtime/codec/control.ts';
@@ -16,14 +17,14 @@ const name = nameAtom('echo');
 const none = atom('');
 const reason = tuple(atom('badarg'), [1]);
 const message = { hello: 'world' };
-/** What our nodes send along. */
+/** The trace context that quorate nodes put in the trace token field. */
 const context = { traceparent: '00-1-2-01' };
 const mfa = tuple(nameAtom('erpc'), nameAtom('execute_call'), 4);
 const call = { ref, from, groupLeader: from, module: mfa[0] as Atom, fn: mfa[1] as Atom, arity: 4 };
 const spawnRequest = { kind: 'spawnRequest', ...call, options: [atom('monitor')], args: [ref, 1] } as const;
 const reply = { ref, to, linked: true, monitored: true } as const;
 
-/** The tuple that we write for a signal, and the signal. */
+/** The control tuples that quorate writes, each with its signal. */
 const written: [unknown, Signal][] = [
   [tuple(22, from, to), { kind: 'send', from, to, message }],
   [tuple(2, none, to), { kind: 'send', from: null, to, message }],
@@ -51,7 +52,7 @@ const written: [unknown, Signal][] = [
   [tuple(7, from, to), { kind: 'groupLeader', from, to }],
 ];
 
-/** What only others send: old forms, and forms with a trace token. */
+/** The control tuples that quorate only reads: legacy forms, and forms with an OTP trace token. */
 const token = tuple(1, 2, 3, from, 4);
 const understood: [unknown, Signal][] = [
   [tuple(3, from, to, reason), { kind: 'linkExit', from, to, reason }],
@@ -86,7 +87,7 @@ for (const [control, signal] of written) {
     const bytes = writer.take();
     const expected = new TermWriter();
     expected.term(control);
-    // An id over the safe range is a bigint in both, and has no mark.
+    // An id beyond the safe integer range is a bigint in both encodings, so their bytes are the same.
     assert.deepEqual(bytes, expected.take());
     const pending = readControl(new TermReader(bytes));
     const payload = signalPayload(signal);
@@ -104,7 +105,7 @@ for (const [control, signal] of understood) {
   });
 }
 
-test('which payload follows is said before it is decoded', () => {
+test('a control message declares the kind of its payload before the payload is decoded', () => {
   assert.deepStrictEqual(read(tuple(22, from, to)).payload, 'message');
   assert.deepStrictEqual(read(tuple(24, from, to)).payload, 'reason');
   assert.deepStrictEqual(read(tuple(3, from, to, reason)).payload, null);
@@ -112,7 +113,7 @@ test('which payload follows is said before it is decoded', () => {
   assert.deepStrictEqual(read(tuple(1, from, to)).payload, null);
 });
 
-test('a name that is a JavaScript value is an atom that equals no other, and goes back', () => {
+test('a name such as nil or true is decoded as an atom and encoded back unchanged', () => {
   for (const value of [null, undefined, true, false]) {
     const { signal } = read(tuple(19, from, value, ref));
     assert.ok(signal.kind === 'monitor' && signal.to instanceof Atom);
@@ -122,7 +123,7 @@ test('a name that is a JavaScript value is an atom that equals no other, and goe
   }
 });
 
-test('an unknown operation, a wrong size, and a wrong type in any place are refused', () => {
+test('a control message with an unknown operation, a wrong arity or a wrong type is rejected', () => {
   const wrong: unknown[] = [
     [1, from, to],
     tuple(),
@@ -140,7 +141,7 @@ test('an unknown operation, a wrong size, and a wrong type in any place are refu
   }
 });
 
-test('each field that has a type is checked for it', () => {
+test('every typed field of a control message is validated', () => {
   const free: Record<number, readonly number[]> = {
     2: [1],
     3: [3],
@@ -162,13 +163,13 @@ test('each field that has a type is checked for it', () => {
   }
 });
 
-test('an unlink id outside of 1 to 2^64-1 is refused', () => {
+test('an unlink id outside the range 1 to 2^64-1 is rejected', () => {
   for (const id of [0, -1, 2n ** 64n, atom('x'), 1.5]) {
     assert.throws(() => read(tuple(35, id, from, to)), { code: 'bad_frame' });
   }
 });
 
-test('a group leader that cannot be sent is refused and leaves nothing behind it', () => {
+test('writing a spawn request with an unsendable group leader throws not_sendable', () => {
   const writer = new TermWriter();
   assert.throws(() => writeControl(writer, { ...spawnRequest, groupLeader: () => 1 }), { code: 'not_sendable' });
 });

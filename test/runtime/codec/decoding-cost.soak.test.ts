@@ -1,7 +1,4 @@
-/**
- * What a few bytes may cost whoever reads them: time that grows with their number and not with its square, and bounded
- * memory.
- */
+/** Tests that decoding untrusted input takes linear time and bounded memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey, encodeValue } from '../../../kv/key.ts';
@@ -24,19 +21,19 @@ const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex
 const size32 = (size: number): Buffer => hex(size.toString(16).padStart(8, '0'));
 const isBad = (error: unknown): boolean => hasCode(error, 'bad_frame');
 
-/** Sixteen times as much takes sixteen times as long, and not 256 times; half of that, in powers, is allowed. */
+/** Asserts that 16 times the input takes less than 64 times as long. Linear growth gives 16, and quadratic 256. */
 function assertLinear(t: { diagnostic(text: string): void }, sizes: number, run: (size: number) => () => void): void {
   const [small, large] = [costOf(run(sizes)), costOf(run(16 * sizes))];
   t.diagnostic(`${small.toFixed(1)} ms and ${large.toFixed(1)} ms`);
-  assert.ok(large < 64 * small + 20, `${sizes} take ${small} ms, sixteen times as many ${large} ms`);
+  assert.ok(large < 64 * small + 20, `size ${sizes} took ${small} ms, and 16 times that size took ${large} ms`);
 }
 
-/** A map with one key, which is this term. */
+/** Encodes a map whose only key is `key`. */
 const keyed = (key: Buffer): Buffer => Buffer.concat([hex('83 74 00000001'), key, hex('61 01')]);
 const integer = (bytes: number): Buffer =>
   Buffer.concat([hex('6f'), size32(bytes), hex('00'), Buffer.alloc(bytes, 0x77)]);
 
-test('a large integer is read as a key, and shown, in time that grows with its size', (t) => {
+test('a large integer is decoded as a key, and described, in linear time', (t) => {
   assertLinear(t, 200_000, (size) => {
     const bytes = keyed(integer(size));
     return () => void decodeTerm(bytes);
@@ -47,7 +44,7 @@ test('a large integer is read as a key, and shown, in time that grows with its s
   });
 });
 
-test('keys that nest in keys cost their size at each of a few levels only', (t) => {
+test('map keys nested in map keys are decoded or rejected in linear time', (t) => {
   assertLinear(t, 100_000, (size) => {
     let key = Buffer.concat([hex('6d'), size32(size), Buffer.alloc(size, 0x61)]);
     for (let i = 0; i < 14; i++) key = Buffer.concat([hex('74 00000001 68 01'), key, hex('61 01')]);
@@ -64,7 +61,7 @@ test('keys that nest in keys cost their size at each of a few levels only', (t) 
 
 const form = (term: unknown): Buffer => Buffer.from(encodeTerm(term).subarray(1));
 const SMALL_ON_THE_WIRE: readonly Buffer[] = [
-  // bits, a list of bytes, old forms of a reference, a pid and a port, a fun by name
+  // A bitstring, a byte list, the legacy forms of a reference, a pid and a port, and an external fun.
   ...[
     '4d000000010761',
     '6b000161',
@@ -95,7 +92,7 @@ const SMALL_ON_THE_WIRE: readonly Buffer[] = [
   ...[{}, { 1023: 1 }].map((own) => form(Object.assign(new Error(), { stack: '' }, own))),
 ];
 
-test('no kind of term takes much more memory than is counted for it, and what is counted is a limit', () => {
+test('no kind of term uses much more memory than the decoder charges, and the memory budget is enforced', () => {
   const items = 40_000;
   const kept: unknown[] = [];
   for (const one of SMALL_ON_THE_WIRE) {
@@ -112,7 +109,7 @@ test('no kind of term takes much more memory than is counted for it, and what is
   assert.ok(new TermReader(hex('6a')).memoryLeft < 2 ** 24 * 40, 'a frame of 16 MiB of empty lists');
 });
 
-test('a term that is sent on is counted no higher than when it came', () => {
+test('a forwarded term is charged no more memory than when it was received', () => {
   const countOf = (bytes: Uint8Array): { term: unknown; spent: number } => {
     const reader = new TermReader(bytes);
     const left = reader.memoryLeft;
@@ -124,7 +121,7 @@ test('a term that is sent on is counted no higher than when it came', () => {
   }
 });
 
-test('what goes along with a message, and the message, share what one may take', () => {
+test('a message and its trace context share one memory budget', () => {
   const [from, large] = [new Pid(atom('far@h'), 1, 0, 4), Array.from({ length: 1000 }, () => [])];
   const { control, payload } = encodeSignal({ kind: 'send', from, to: from, message: large, context: large });
   const [first, second] = [control, payload as Uint8Array].map((bytes) => new TermReader(bytes)) as [
@@ -136,14 +133,14 @@ test('what goes along with a message, and the message, share what one may take',
   assert.equal(all - second.memoryLeft > 1.9 * (all - first.memoryLeft), true);
 });
 
-test('a map of millions of keys is refused before the first is read', () => {
+test('a map with millions of keys is rejected before its first key is decoded', () => {
   assert.throws(
     () => decodeTerm(Buffer.concat([hex('83 74'), size32(3e6), Buffer.alloc(6e6)])),
     errorWith('bad_frame', { problem: /too much memory or time/ }),
   );
 });
 
-test('fields named by numbers take no room for all numbers below, in what came and in its copies', () => {
+test('objects with numeric keys are stored sparsely, both when decoded and when copied', () => {
   const items = 10_000;
   const one = hex('74 00000001 6d 00000004 31303233 61 01');
   const bytes = Buffer.concat([hex('83 6c'), size32(items), Buffer.alloc(items * one.length, one), hex('6a')]);
@@ -157,7 +154,7 @@ test('fields named by numbers take no room for all numbers below, in what came a
   assert.ok(tookBoth < 10_000 * items, `${tookBoth / items} bytes each with its copy`);
 });
 
-test('more regular expressions than a message needs stay the tuples that they are on the wire', () => {
+test('regular expressions beyond the budget of a message are decoded as plain tuples', () => {
   const source = '[^\\P{L}]'.repeat(200);
   const pattern = Buffer.concat([
     hex('68 04 7703 246a73 7706 726567657870 6d'),
@@ -175,7 +172,7 @@ test('more regular expressions than a message needs stay the tuples that they ar
   assert.ok(made.length > 0 && made.length < 10);
 });
 
-test('so does one that names many properties of strings', () => {
+test('a regular expression with many Unicode string properties is not compiled', () => {
   const carried = (times: number): unknown => decodeTerm(encodeTerm(new RegExp('\\p{Basic_Emoji}'.repeat(times), 'v')));
   assert.ok(carried(2) instanceof RegExp);
   assert.ok(!(carried(20) instanceof RegExp));
@@ -190,7 +187,7 @@ const FUN_HEAD = hex(
   `00 ${'00'.repeat(16)} 00000000 00000001 77016d 6100 6100 58 7703614068 00000001 00000000 00000001`,
 );
 
-/** Each is read when it is a hundredth of that. */
+/** Terms whose bytes the decoder would traverse repeatedly. Each is accepted at a hundredth of its full size. */
 const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
   'keys within keys': (part) =>
     nested(60, text(1_000_000 * part), (key) => [hex('74 00000002 6100 6100'), key, hex('6101')]),
@@ -210,13 +207,13 @@ const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
 };
 
 for (const [what, make] of Object.entries(AGAIN_AND_AGAIN)) {
-  test(`what would be gone through again and again is refused: ${what}`, () => {
+  test(`a term that needs too many repeated traversals is rejected: ${what}`, () => {
     decodeTerm(Buffer.concat([hex('83'), make(0.01)]));
     assert.throws(() => decodeTerm(Buffer.concat([hex('83'), make(1)])), isBad);
   });
 }
 
-test('a key is read only as deep as it can be sent on, whatever form its innermost list has', () => {
+test('a map key is decoded only to the depth at which it can be forwarded, for either encoding of a list', () => {
   for (const list of ['6a', '6b 0001 01']) {
     const within = (tuples: number): Buffer => keyed(nested(tuples, hex(list), (one) => [hex('6801'), one]));
     copyTerm(decodeTerm(within(KEY_DEPTH_MAX - 1)));
@@ -224,7 +221,7 @@ test('a key is read only as deep as it can be sent on, whatever form its innermo
   }
 });
 
-test('the store takes no value or key that could not be read again', () => {
+test('the store rejects a value or key that the decoder could not read back', () => {
   // Each key of a set counts towards the decoder's memory limit, however few bytes it has.
   const numbers = (length: number): Set<number> => new Set(Array.from({ length }, (_, i) => i));
   const [few, many] = [numbers(70), numbers(2_100_000)];
@@ -235,7 +232,7 @@ const jsForm = (kind: string, ...elements: Buffer[]): Buffer =>
   Buffer.concat([Buffer.of(0x68, 2 + elements.length), form(atom('$js')), form(atom(kind)), ...elements]);
 const decoded = (term: Buffer): unknown => decodeTerm(Buffer.concat([hex('83'), term]));
 
-test('what one form has made is not the bytes of another: text would grow by half at each level', () => {
+test('the output of one $js form is not decoded as the input of another, which would grow at each level', () => {
   const bytes = Buffer.concat([hex('6d'), size32(1024), Buffer.alloc(1024, 0x88)]);
   const inner = jsForm('utf16', bytes);
   assert.equal(decoded(inner), '\u8888'.repeat(512));
@@ -244,7 +241,7 @@ test('what one form has made is not the bytes of another: text would grow by hal
   assert.ok(isTuple(decoded(jsForm('array', form(atom('Int8Array')), inner))));
 });
 
-test('forms that the engine throws at are paid for', () => {
+test('$js forms that make the engine throw are charged to the budget', () => {
   const odd = jsForm('array', form(atom('Int16Array')), text(1));
   assert.ok(isTuple(decoded(odd)));
   for (const one of [odd, jsForm('regexp', text(0), text(1))]) {
@@ -253,17 +250,17 @@ test('forms that the engine throws at are paid for', () => {
   }
 });
 
-test('whatever is thrown while a term is read costs the connection, and not the thread', () => {
+test('any exception during decoding becomes a WireError', () => {
   const pid = (): never => assert.fail('no RangeError');
   assert.throws(() => decodeTerm(hex('83 58 7703614068 00000001 00000000 00000001'), { pid }), WireError);
 });
 
-test('keys whose names only join to the same text are two', () => {
+test('two keys stay distinct even if their parts concatenate to the same string', () => {
   const keys = [new ExportFun(atom('a:b'), atom('c'), 0), new ExportFun(atom('a'), atom('b:c'), 0)];
   assert.equal((decodeTerm(encodeTerm(new Map(keys.map((key) => [key, 1])))) as Map<unknown, 1>).size, 2);
 });
 
-test('a map near the deepest level is not charged as one in a key', () => {
+test('a map near the depth limit is not charged like a map inside a key', () => {
   let chain: unknown = 'x'.repeat(2_000_000);
   for (let i = 0; i < 1090; i++) chain = { i, next: chain };
   const bytes = encodeTerm(chain);

@@ -1,4 +1,4 @@
-/** To show a term, or to say where it cannot be sent, costs what is shown, however large the term is. */
+/** Tests that the cost of describing a term, or the path to an unsendable value, depends only on the output size. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeTerm } from '../../../runtime/term/describe.ts';
@@ -19,20 +19,20 @@ function assertCheap(run: () => void): void {
 const LARGE: Readonly<Record<string, () => unknown>> = {
   'a bitstring': () => new BitString(new Uint8Array(SIZE), 1),
   'an error': () => Object.assign(new Error(), { message: text() }),
-  'a text': text,
+  'a string': text,
   'the name of a field': () => ({ [text()]: 1 }),
   'the keys of a map': () => new Map(Array.from({ length: 1_000_000 }, (_, i) => [[i], i])),
-  'lists in lists': () => [1, 2, 3].reduce<unknown[]>((inner) => new Array(100).fill(inner), new Array(20).fill(0)),
+  'nested lists': () => [1, 2, 3].reduce<unknown[]>((inner) => new Array(100).fill(inner), new Array(20).fill(0)),
 };
 
 for (const [what, make] of Object.entries(LARGE)) {
-  test(`${what} that is very large is looked at only as far as it is shown`, () => {
+  test(`describing a very large value reads only the part that is shown: ${what}`, () => {
     const value = make();
     for (const show of [describeTerm, describeValue]) assertCheap(() => assert.ok(show(value).length <= 2000));
   });
 }
 
-test('what is shown is the beginning of the whole', () => {
+test('a truncated description is a prefix of the full description', () => {
   const value = [{ a: 'x'.repeat(30), b: new Set([1, [2, 'y'.repeat(20)]]) }, new Map([[[1], new Error('no\nmore')]])];
   for (const show of [describeTerm, describeValue]) {
     const whole = show(value);
@@ -41,13 +41,13 @@ test('what is shown is the beginning of the whole', () => {
   }
 });
 
-test('a large integer as a key is not written in decimal for the path that leads past it', () => {
+test('a large integer key is not converted to decimal while a valid message is checked', () => {
   const key = 1n << 8_000_000n;
   assertCheap(() => assertSendable(new Map([[key, 1]]), 'message'));
   assert.throws(() => assertSendable(new Map([[7n, Symbol()]]), 'message'), { path: 'message.get(7n)' });
 });
 
-test('the names of a wide object are listed once, and what is shown of it stays true', (t) => {
+test('the keys of a wide object are listed once, and its description omits keys deleted later', (t) => {
   const wide = Object.fromEntries(Array.from({ length: 5000 }, (_, i) => [`k${i}`, i]));
   const ownKeys = t.mock.fn(Reflect.ownKeys);
   const value = new Proxy(wide, { ownKeys });
@@ -57,7 +57,7 @@ test('the names of a wide object are listed once, and what is shown of it stays 
   assert.match(describeValue(value), /^\{ k1: 1,/);
 });
 
-test('a huge integer is not written out to be shown', (t) => {
+test('describing a huge integer does not convert it to a string', (t) => {
   const { mock } = t.mock.method(BigInt.prototype, 'toString');
   for (const huge of [1n << 8_000_000n, -1n << 8_000_000n]) {
     describeValue(huge);

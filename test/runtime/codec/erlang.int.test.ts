@@ -1,4 +1,4 @@
-/** Our encodings against a real Erlang: it must read each one, and what it writes must mean the same to us. */
+/** Tests the codec against a real Erlang. Each side must decode the other's encodings to the same terms. */
 import fc from 'fast-check';
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
@@ -13,9 +13,7 @@ import { evalErl, skipWithoutErl } from '../../kit/erl.ts';
 
 const skip = skipWithoutErl();
 
-/**
- * Reads terms with a 4-byte length each, gives `Fun(Term)` of each in the same form; `bad` as an atom when it cannot.
- */
+/** Applies the Erlang function `fun` to each encoded term. The result is the atom `bad` if the function throws. */
 function throughErl(fun: string, encoded: readonly Uint8Array[]): Promise<Buffer[]> {
   const input = encoded.map((bytes) => {
     const length = Buffer.alloc(4);
@@ -40,7 +38,7 @@ function throughErl(fun: string, encoded: readonly Uint8Array[]): Promise<Buffer
   });
 }
 
-test('several hundred random terms are read by Erlang, and mean the same when it writes them', { skip }, async () => {
+test('several hundred random terms survive a round trip through Erlang', { skip }, async () => {
   const terms = fc.sample(anyTerm, { numRuns: 500, seed: 20 });
   const answers = await throughErl('fun(B) -> term_to_binary(binary_to_term(B)) end', terms.map(encodeTerm));
   assert.equal(answers.length, terms.length);
@@ -50,7 +48,7 @@ test('several hundred random terms are read by Erlang, and mean the same when it
   });
 });
 
-test('two terms are equal to us exactly when Erlang says =:=', { skip }, async () => {
+test('equalTerms agrees with the =:= operator of Erlang', { skip }, async () => {
   const terms = fc.sample(anyTerm, { numRuns: 60, seed: 7 });
   const special = [
     1,
@@ -85,7 +83,7 @@ test('two terms are equal to us exactly when Erlang says =:=', { skip }, async (
   });
 });
 
-test('what Erlang calls by these names is what we decode', { skip }, async () => {
+test('terms created in Erlang are decoded and encoded back unchanged', { skip }, async () => {
   const source = [
     ['{ok, 1, 2.0, -0.0, <<"text">>, <<255>>, <<5:3>>}', undefined],
     ['[1, 2 | three]', undefined],
@@ -111,14 +109,14 @@ test('what Erlang calls by these names is what we decode', { skip }, async () =>
     'fun(B) -> {A, C} = binary_to_term(B), term_to_binary(binary_to_term(A) =:= C) end',
     ours.map((value, i) => encodeTerm(tuple(new Uint8Array(written[i] as Buffer), value))),
   );
-  again.forEach((bytes, i) => assert.equal(decodeTerm(bytes), true, `${source[i]?.[0]} changed on its way`));
+  again.forEach((bytes, i) => assert.equal(decodeTerm(bytes), true, `${source[i]?.[0]} changed in the round trip`));
   assert.deepStrictEqual(
     decodeTerm(ours.at(-1) as Uint8Array),
     Array.from({ length: 1000 }, (_, i) => i + 1),
   );
 });
 
-test('the check against Erlang notices a term that it cannot read', { skip }, async () => {
+test('control: the round trip through Erlang detects a term that Erlang cannot decode', { skip }, async () => {
   const nan = Buffer.from('83467ff8000000000000', 'hex');
   const [answer] = await throughErl('fun(B) -> term_to_binary(binary_to_term(B)) end', [nan]);
   assert.deepStrictEqual(decodeTerm(answer as Buffer), atom('bad'));

@@ -1,7 +1,4 @@
-/**
- * Bytes written from the specification of the external term format, decoded; and encoded, where they are the form that
- * we send.
- */
+/** Tests the codec with bytes written by hand from the specification of the external term format. */
 import { deflateSync } from 'node:zlib';
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
@@ -16,7 +13,7 @@ const hex = (text: string): Buffer => Buffer.from(`83${text.replaceAll(' ', '')}
 const node = nameAtom('a@b');
 const js = '7703 246a73';
 
-/** What we send, and what it is. */
+/** The encodings that quorate writes, each with its value. */
 const bothWays: [string, unknown][] = [
   ['61 00', 0],
   ['61 ff', 255],
@@ -92,13 +89,13 @@ const bothWays: [string, unknown][] = [
 ];
 
 for (const [bytes, value] of bothWays) {
-  test(`${bytes.slice(0, 60)} is read as what it is and written so`, () => {
+  test(`the encoding ${bytes.slice(0, 60)} is decoded and encoded as specified`, () => {
     assert.deepStrictEqual(decodeTerm(hex(bytes), { keepFloats: true }), value);
     assert.equal(Buffer.from(encodeTerm(value)).toString('hex'), hex(bytes).toString('hex'));
   });
 }
 
-/** What others send. */
+/** The encodings that quorate only reads, each with its value. */
 const readOnly: [string, unknown][] = [
   ['62 00000005', 5],
   ['6e 01 00 05', 5],
@@ -147,12 +144,12 @@ const readOnly: [string, unknown][] = [
 ];
 
 for (const [bytes, value] of readOnly) {
-  test(`${bytes.slice(0, 60)}, which others send, is understood`, () => {
+  test(`the alternative encoding ${bytes.slice(0, 60)} is decoded as specified`, () => {
     assert.deepStrictEqual(decodeTerm(hex(bytes)), value);
   });
 }
 
-test('a closure is kept as its bytes and goes back bit for bit', () => {
+test('a closure is kept as opaque bytes and encoded back unchanged', () => {
   const content = '01' + '00'.repeat(16) + '00000002 00000001'.replace(' ', '') + '77016d' + '6105' + '6203bbf4c0';
   const rest = '587703614062000000070000000000000009' + '6d00000003616263';
   const size = (4 + (content.length + rest.length) / 2).toString(16).padStart(8, '0');
@@ -170,7 +167,7 @@ test('a closure is kept as its bytes and goes back bit for bit', () => {
   assert.throws(() => encodeTerm(new Fun(new Uint8Array([112, 0, 0, 0, 9]))), { code: 'not_sendable' });
 });
 
-test('a compressed term is inflated, and refused when its size is a lie', () => {
+test('a compressed term is inflated, and rejected if its declared size is wrong', () => {
   const inner = Buffer.from(encodeTerm('x'.repeat(1000))).subarray(1);
   const compressed = (size: number): Buffer => {
     const header = Buffer.from([131, 80, 0, 0, 0, 0]);
@@ -183,7 +180,7 @@ test('a compressed term is inflated, and refused when its size is a lie', () => 
   }
 });
 
-test('a whole float is a Float only when the reader is told to keep it', () => {
+test('an integral float is decoded as a Float only with keepFloats', () => {
   assert.equal(decodeTerm(hex('46 3ff0000000000000')), 1);
   assert.deepStrictEqual(decodeTerm(hex('46 3ff0000000000000'), { keepFloats: true }), new Float(1));
 });

@@ -1,3 +1,4 @@
+/** Tests the frame parser, message fragmentation and the distribution flags. */
 import fc from 'fast-check';
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
@@ -42,7 +43,7 @@ function parseChunks(chunks: readonly Uint8Array[]): string[] {
   return frames;
 }
 
-test('frames are the same wherever the stream is cut, in two or three pieces', () => {
+test('a stream yields the same frames wherever it is split into two or three chunks', () => {
   for (let a = 0; a <= stream.length; a++) {
     for (let b = a; b <= stream.length; b++) {
       const chunks = [stream.subarray(0, a), stream.subarray(a, b), stream.subarray(b)];
@@ -51,7 +52,7 @@ test('frames are the same wherever the stream is cut, in two or three pieces', (
   }
 });
 
-test('frames are the same when the stream comes byte by byte', () => {
+test('a stream yields the same frames when it arrives byte by byte', () => {
   assert.deepEqual(parseChunks(Array.from(stream, (byte) => new Uint8Array([byte]))), ['abc', 'hello', '', '!']);
 });
 
@@ -61,14 +62,14 @@ test('chunks that were pushed before the first was drained are not lost', () => 
   assert.deepEqual(drain(parser), ['AB', 'C']);
 });
 
-test('a frame that lies in one chunk is not copied', () => {
+test('a frame within a single chunk is not copied', () => {
   const parser = new FrameParser(connected);
   const chunk = new Uint8Array([0, 0, 0, 2, 65, 66]);
   parser.push(chunk);
   assert.equal(parser.next()?.buffer, chunk.buffer);
 });
 
-test('a frame over the limit of its phase is an error before its content arrives', () => {
+test('an oversized frame is rejected before its content arrives', () => {
   const parser = new FrameParser(handshake);
   parser.push(new Uint8Array([0, 101]));
   assert.throws(() => parser.next(), { code: 'bad_frame' });
@@ -88,7 +89,7 @@ test('a large frame in small chunks arrives whole', () => {
   assert.ok(content.equals(parser.next() as Uint8Array));
 });
 
-test('fragments have the layout of the protocol', () => {
+test('fragments have the layout that the protocol specifies', () => {
   const frames = splitFragments(Buffer.from('CTL'), Buffer.from('abcde'), 0x0102030405060708n, 2);
   const whole = frames.map(({ head, part }) => Buffer.concat([head, part]).toString('hex'));
   assert.deepEqual(whole, [
@@ -98,7 +99,7 @@ test('fragments have the layout of the protocol', () => {
   ]);
 });
 
-test('messages in parts come together, also when their parts are mixed', () => {
+test('fragmented messages are reassembled even if their fragments are interleaved', () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 4 }),
@@ -126,7 +127,7 @@ test('messages in parts come together, also when their parts are mixed', () => {
   );
 });
 
-test('fragments out of order, unknown, repeated or too many are refused', () => {
+test('out-of-order, unknown, repeated and excess fragments are rejected', () => {
   const frames = splitFragments(Buffer.from('C'), Buffer.from('abcdef'), 1n, 2).map(({ head, part }) =>
     Buffer.concat([head, part]),
   );
@@ -150,7 +151,7 @@ test('fragments out of order, unknown, repeated or too many are refused', () => 
   for (let length = 0; length < 18; length++) refused(100, first.subarray(0, length));
 });
 
-test('our flags are those that OTP 25 needs, and the digest is bit 26', () => {
+test('the advertised flags include those that OTP 25 requires, and their digest is bit 26', () => {
   assert.equal(flagBit('MANDATORY_25_DIGEST'), 0x4000000n);
   const eleven = 0x4n + 0x10n + 0x80n + 0x100n + 0x200n + 0x400n + 0x800n + 0x10000n + 0x20000n + 0x40000n + 0x1000000n;
   assert.equal(

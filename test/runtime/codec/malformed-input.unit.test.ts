@@ -1,3 +1,4 @@
+/** Tests that the decoder rejects malformed input cleanly, without exhausting memory or the stack. */
 import fc from 'fast-check';
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
@@ -17,7 +18,7 @@ import { errorWith } from '../../kit/errors.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 
-/** Decodes; anything thrown but a WireError with an offset in the input is a failure. */
+/** Returns whether `bytes` decodes. Fails the test on any error other than a WireError with a valid offset. */
 function decodesOrRefuses(bytes: Uint8Array, options?: { depthMax: number }): boolean {
   try {
     decodeTerm(bytes, options);
@@ -29,7 +30,7 @@ function decodesOrRefuses(bytes: Uint8Array, options?: { depthMax: number }): bo
   }
 }
 
-test('a term that is cut off anywhere is refused', () => {
+test('a term that is truncated at any byte is rejected', () => {
   fc.assert(
     fc.property(anyTerm, (value) => {
       const bytes = encodeTerm(value);
@@ -39,14 +40,14 @@ test('a term that is cut off anywhere is refused', () => {
   );
 });
 
-test('a reader never looks behind its end, though there are bytes', () => {
+test('a reader never reads past its end, even if the buffer is longer', () => {
   const bytes = encodeTerm(tuple(atom('ok'), [1, 'text'], { a: 2.5 }));
   for (let end = 1; end < bytes.length; end++) {
     assert.throws(() => new TermReader(bytes, 1, end).term(), { code: 'bad_frame' });
   }
 });
 
-test('any mutation of a term decodes or is refused, and only with a WireError', () => {
+test('a mutated term either decodes or is rejected with a WireError', () => {
   fc.assert(
     fc.property(
       anyTerm,
@@ -61,7 +62,7 @@ test('any mutation of a term decodes or is refused, and only with a WireError', 
   );
 });
 
-test('what decodes from mutated bytes can be encoded again or is refused as not sendable', () => {
+test('a term decoded from mutated bytes survives another round trip', () => {
   fc.assert(
     fc.property(anyTerm, fc.nat(), fc.nat(255), (value, at, byte) => {
       const bytes = encodeTerm(value);
@@ -74,7 +75,7 @@ test('what decodes from mutated bytes can be encoded again or is refused as not 
   );
 });
 
-test('random bytes after the version are no control message, or one; nothing else is thrown', () => {
+test('random bytes either decode as a control message or are rejected with a WireError', () => {
   const head = fc.constantFrom([104, 3, 97], [104, 4, 97], [104, 5, 97], []);
   fc.assert(
     fc.property(head, fc.uint8Array({ maxLength: 60 }), (start, rest) => {
@@ -88,7 +89,7 @@ test('random bytes after the version are no control message, or one; nothing els
   );
 });
 
-test('lengths beyond the input are refused before anything is allocated', () => {
+test('a length that exceeds the input is rejected before anything is allocated', () => {
   const cases = [
     '83 6c ffffffff 61',
     '83 69 ffffffff 61',
@@ -107,7 +108,7 @@ test('lengths beyond the input are refused before anything is allocated', () => 
   assert.ok(process.memoryUsage().rss - before < 200e6);
 });
 
-test('nested lists that each claim all the bytes that are left cost no more than their bytes', () => {
+test('nested lists that each declare all remaining bytes use bounded memory', () => {
   const size = 1_000_000;
   const bytes = Buffer.alloc(size, 97);
   bytes[0] = 131;
@@ -130,18 +131,18 @@ for (const [name, level, innermost] of [
   ['arities of funs', '71770161770161', '6101'],
   ['marked dates', '68037703246a73770464617465', '6a'],
 ] as const) {
-  test(`a million nested ${name} are refused without exhausting the stack`, () => {
+  test(`a million nested ${name} are rejected without exhausting the stack`, () => {
     const bytes = Buffer.concat([hex('83'), Buffer.alloc((1_000_000 * level.length) / 2, hex(level)), hex(innermost)]);
     assert.throws(() => decodeTerm(bytes), errorWith('bad_frame', { problem: /nested levels|arity/ }));
   });
 }
 
-test('a term that does exhaust the stack is a bad frame too', () => {
+test('a term that exhausts the stack is rejected as a bad frame', () => {
   const bytes = Buffer.concat([hex('83'), Buffer.alloc(2_000_000, hex('6801')), hex('6a')]);
   assert.ok(!decodesOrRefuses(bytes, { depthMax: Infinity }));
 });
 
-test('a fun whose index is a float is refused here, and not by who would get it next', () => {
+test('a fun whose index is a float is rejected instead of being forwarded', () => {
   const funOf = (index: string): Buffer => {
     const bytes = hex(`83 70 ${'00'.repeat(29)} 770161 ${index} 6101 58 7703614062 ${'00'.repeat(12)}`);
     bytes.writeUInt32BE(bytes.length - 2, 2);
@@ -153,12 +154,12 @@ test('a fun whose index is a float is refused here, and not by who would get it 
   );
 });
 
-test('a list of a million cells, each the tail of the one before, is one list', () => {
+test('a million list cells, each the tail of the previous one, decode as one list', () => {
   const bytes = Buffer.concat([hex('83'), Buffer.alloc(7_000_000, hex('6c000000016101')), hex('6a')]);
   assert.equal((decodeTerm(bytes) as unknown[]).length, 1_000_000);
 });
 
-test('the depth that is accepted is the one that was asked for', () => {
+test('the decoder accepts nesting up to exactly depthMax', () => {
   const nested = (levels: number): Buffer =>
     Buffer.concat([hex('83'), Buffer.alloc(2 * levels, hex('6801')), hex('6101')]);
   decodeTerm(nested(10), { depthMax: 10 });
@@ -167,7 +168,7 @@ test('the depth that is accepted is the one that was asked for', () => {
   assert.throws(() => decodeTerm(nested(1101)), { code: 'bad_frame' });
 });
 
-test('a peer can make us hold only so many new atoms', () => {
+test('the atom budget limits how many new atoms a peer can create', () => {
   const atoms = new AtomBudget(100);
   const flood = (prefix: string, count: number): Uint8Array =>
     Buffer.concat([
@@ -180,12 +181,12 @@ test('a peer can make us hold only so many new atoms', () => {
   const held = decodeTerm(flood('first', 100), { atoms }) as unknown[];
   assert.equal(atoms.held, 100);
   assert.throws(() => decodeTerm(flood('second', 1), { atoms }), { code: 'bad_frame' });
-  assert.throws(() => decodeTerm(flood('second', 1), { atoms }), { code: 'bad_frame' }, 'nor at the next try');
+  assert.throws(() => decodeTerm(flood('second', 1), { atoms }), { code: 'bad_frame' }, 'a retry is also rejected');
   assert.deepStrictEqual(decodeTerm(flood('first', 100), { atoms }), held, 'known atoms are free');
   assert.deepStrictEqual(decodeTerm(encodeTerm([atom('ok'), true, null]), { atoms }), [atom('ok'), true, null]);
 });
 
-test('what costs an Erlang node its connection is refused', () => {
+test('terms that make an Erlang node close the connection are rejected', () => {
   const cases: Record<string, string> = {
     'a float that is not a number': '83 46 7ff8000000000000',
     'an infinite float': '83 46 7ff0000000000000',
@@ -196,7 +197,7 @@ test('what costs an Erlang node its connection is refused', () => {
     'an object with a key twice': '83 74 00000002 6d 00000001 61 61 01 6d 00000001 61 61 01',
     'a struct with a key twice': '83 74 00000002 7701 61 61 01 7701 61 61 01',
     'a map with equal tuples as keys': '83 74 00000002 68 01 61 01 61 01 68 01 61 01 61 01',
-    'a map with a text and its bytes as keys': '83 74 00000002 6d 00000001 61 61 01 4d 00000001 08 61 61 01',
+    'a map with a string and its bytes as keys': '83 74 00000002 6d 00000001 61 61 01 4d 00000001 08 61 61 01',
     'an atom of 256 characters': '83 76 0100' + '61'.repeat(256),
     'an atom that is not UTF-8': '83 77 01 ff',
     'a reference of 6 words': '83 5a 0006 7703 614062 00000009' + '00000001'.repeat(6),
@@ -215,13 +216,13 @@ test('what costs an Erlang node its connection is refused', () => {
   }
 });
 
-test('equal terms that look different as keys are two keys', () => {
+test('map keys that differ only in 1 and 1.0 stay distinct', () => {
   const bytes = hex('83 74 00000002 68 01 61 01 61 01 68 01 46 3ff0000000000000 61 02');
   assert.equal((decodeTerm(bytes) as Map<unknown, unknown>).size, 2);
   assert.deepEqual(Buffer.from(encodeTerm(decodeTerm(bytes))), bytes);
 });
 
-/** Terms in forms that no encoder of ours or of the BEAM writes. */
+/** Generates terms in unusual encodings that neither quorate nor the BEAM writes. */
 const { odd } = fc.letrec<{ odd: Buffer }>((tie) => {
   const bytesOf = (term: unknown): Buffer => Buffer.from(encodeTerm(term).subarray(1));
   const js = (kind: string, size = '03'): Buffer =>
@@ -243,7 +244,7 @@ const { odd } = fc.letrec<{ odd: Buffer }>((tie) => {
   };
 });
 
-test('whatever form a term came in, it is sent on in no more levels than were counted when it was read', () => {
+test('encoding a decoded term never nests it deeper than the decoder counted', () => {
   const levelsOf = (bytes: Uint8Array): number =>
     Array.from({ length: 16 }).findIndex((_, depthMax) => decodesOrRefuses(bytes, { depthMax }));
   fc.assert(
@@ -256,14 +257,14 @@ test('whatever form a term came in, it is sent on in no more levels than were co
   );
 });
 
-test('a tuple stays a tuple on another thread, whatever stands for its $js', () => {
+test('a tuple that starts with $js stays a tuple on another thread, however that atom is represented', () => {
   const js = atom('$js');
   const clone: unknown = Object.assign(Object.create(Atom.prototype), js);
   for (const first of [js, clone, new ImproperList([], clone)])
     assert.deepStrictEqual(decodeOwn(encodeTerm(tuple(first, atom('local'), 1))), tuple(js, atom('local'), 1));
 });
 
-test('a term whose fields were overwritten, as by a deep merge, is written as one term or not at all', () => {
+test('a term whose fields were overwritten, as by a deep merge, encodes as exactly one term or throws', () => {
   const node = atom('a@b');
   assert.equal(Reflect.set(node, 'name', '$js'), false);
   const makers = [

@@ -1,4 +1,4 @@
-/** Every way to nest, under everything that walks a term: what lies deep inside is not paid for again at each level. */
+/** Tests every kind of nesting with every function that traverses a term. None may repeat its work at each level. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
@@ -39,7 +39,7 @@ const nested = (wrap: Wrap, levels: number, core: unknown): unknown =>
 const LARGE = 'x'.repeat(1_000_000);
 
 for (const [name, wrap] of Object.entries(WRAPS)) {
-  test(`a megabyte inside of 300 ${name} costs little more than one beside them`, () => {
+  test(`a megabyte nested in 300 ${name} costs little more than a megabyte next to them`, () => {
     const [inside, beside] = [nested(wrap, 300, LARGE), [nested(wrap, 300, ''), wrap(LARGE)]];
     for (const [what, walk] of Object.entries(WALKS)) {
       const [deep, flat] = [costOf(() => walk(inside)), costOf(() => walk(beside))];
@@ -48,7 +48,7 @@ for (const [name, wrap] of Object.entries(WRAPS)) {
   });
 }
 
-test('a path has only the beginning of a long key', () => {
+test('the path in an error contains only a prefix of a long key', () => {
   for (const key of [LARGE, `\x01${LARGE}`])
     for (const value of [{ [key]: Symbol('') }, new Map([[key, Symbol('')]])])
       assert.throws(

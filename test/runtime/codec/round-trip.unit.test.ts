@@ -1,3 +1,4 @@
+/** Tests that encoding, decoding, copying and comparing terms agree with each other. */
 import fc from 'fast-check';
 import { test } from 'node:test';
 import assert from 'node:assert/strict';
@@ -22,7 +23,9 @@ import { times } from '../../kit/soak.ts';
 
 const keep = { keepFloats: true };
 
-/** Node 20.12 takes equal Sets for different when they share an object, as ours do atoms: there the bytes decide. */
+/**
+ * Node.js 20.12 reports equal Sets as different if they share an object, such as an atom. The fallback compares bytes.
+ */
 const assertSame: (actual: unknown, expected: unknown) => void = isDeepStrictEqual(
   new Set([keep, {}]),
   new Set([keep, {}]),
@@ -30,7 +33,7 @@ const assertSame: (actual: unknown, expected: unknown) => void = isDeepStrictEqu
   ? assert.deepStrictEqual
   : (actual, expected) => assert.deepStrictEqual(encodeTerm(actual), encodeTerm(expected));
 
-test('any term comes back from its encoding as it was', () => {
+test('any term survives encoding and decoding', () => {
   fc.assert(
     fc.property(anyTerm, (value) => {
       assertSame(decodeTerm(encodeTerm(value), keep), value);
@@ -39,7 +42,7 @@ test('any term comes back from its encoding as it was', () => {
   );
 });
 
-test('a local copy of any term is what encoding and decoding gives', () => {
+test('a local copy of any term equals the result of encoding and decoding it', () => {
   fc.assert(
     fc.property(anyTerm, (value) => {
       assertSame(copyTerm(value), decodeTerm(encodeTerm(value), keep));
@@ -71,7 +74,7 @@ test('a canonical key decodes to an equal term', () => {
   );
 });
 
-test('terms that are one term at a BEAM node have one canonical key, others have not', () => {
+test('two values share a canonical key exactly when they are the same term on a BEAM node', () => {
   const same: [unknown, unknown][] = [
     [1, 1n],
     ['abc', Buffer.from('abc')],
@@ -101,7 +104,7 @@ test('terms that are one term at a BEAM node have one canonical key, others have
   }
 });
 
-test('what cannot be sent is refused by encoder and copy, with the same path', () => {
+test('encoding and copying reject an unsendable value with the same path', () => {
   class Socket {}
   const cyclic: Record<string, unknown> = { list: [1] };
   (cyclic['list'] as unknown[]).push(cyclic);
@@ -156,7 +159,7 @@ test('what cannot be sent is refused by encoder and copy, with the same path', (
   }
 });
 
-test('as deep as a value can be sent it can be received, and sent on, whatever it is made of', () => {
+test('any kind of value that is nested up to the send limit can be received and forwarded', () => {
   const wraps: [number, (inner: unknown) => unknown][] = [
     [1, (inner) => [inner]],
     [1, (inner) => tuple(inner)],
@@ -183,16 +186,16 @@ test('as deep as a value can be sent it can be received, and sent on, whatever i
   }
 });
 
-test('what a peer nests as deep as it likes is refused, or can be sent on', () => {
+test('a deeply nested term from a peer is either rejected or can be forwarded', () => {
   const levels: Readonly<Record<string, [string, string]>> = {
     lists: ['6c00000001', '6a'],
     tuples: ['6801', ''],
     maps: ['74000000016101', ''],
     'tails of lists': ['6c0000000161016801', ''],
-    'tuples that look like ours': ['68027703246a73', ''],
-    'tuples of a kind of ours with another shape': ['68037703246a73770464617465', ''],
-    'sets that are none': ['68037703246a737703736574', ''],
-    'tuples in their wrapping': ['68037703246a7377057475706c6568027703246a73', ''],
+    'tuples that start with $js': ['68027703246a73', ''],
+    'malformed $js dates': ['68037703246a73770464617465', ''],
+    'malformed $js sets': ['68037703246a737703736574', ''],
+    'escaped $js tuples': ['68037703246a7377057475706c6568027703246a73', ''],
     'keys of maps': ['7400000001', '6101'],
   };
   for (const [name, [before, after]] of Object.entries(levels)) {
@@ -213,7 +216,7 @@ test('what a peer nests as deep as it likes is refused, or can be sent on', () =
   }
 });
 
-test('an error survives as name, message, stack, cause and those of its fields that are plain data', () => {
+test('an error keeps its name, message, stack, cause and plain data fields', () => {
   class MyError extends Error {
     override readonly name = 'MyError';
     readonly code = 'my_code';
@@ -238,7 +241,7 @@ test('an error survives as name, message, stack, cause and those of its fields t
   }
 });
 
-test('a subclass of Tuple travels as the tuple that it is', () => {
+test('an instance of a Tuple subclass arrives as a plain tuple', () => {
   class Down extends Tuple {}
   const down = new Down();
   down.push(atom('DOWN'), 1);
@@ -257,7 +260,7 @@ test('a key named __proto__ is a property and not a prototype', () => {
   }
 });
 
-test('a copy shares nothing that can change', () => {
+test('a copy shares no mutable data with the original', () => {
   const value = { list: [{ a: 1 }], bytes: Buffer.from([1]), map: new Map([[1, [1]]]), date: new Date(5) };
   const copy = copyTerm(value) as typeof value;
   value.list.push({ a: 2 });
@@ -269,25 +272,25 @@ test('a copy shares nothing that can change', () => {
   assert.deepStrictEqual(copy, expected);
 });
 
-test('whole floats become numbers, or stay floats when the reader is told so', () => {
+test('integral floats are decoded as numbers unless keepFloats is set', () => {
   const bytes = encodeTerm([float(1), float(1.5)]);
   assert.deepStrictEqual(decodeTerm(bytes), [1, 1.5]);
   assert.deepStrictEqual(decodeTerm(bytes, keep), [new Float(1), 1.5]);
 });
 
-test('an invalid date stays one', () => {
+test('an invalid date stays an invalid date', () => {
   for (const back of [decodeTerm(encodeTerm(new Date(NaN))), copyTerm(new Date(NaN))]) {
     assert.ok(back instanceof Date && Number.isNaN(back.getTime()));
   }
 });
 
-test('a pid that was decoded is replaced by the one that the reader is given', () => {
+test('the pid option of the decoder can replace a decoded pid', () => {
   const known = makePid(nameAtom('a@b'), 1, 0, 5);
   const back = decodeTerm(encodeTerm([makePid(nameAtom('a@b'), 1, 0, 5)]), { pid: (p) => (p.id === 5 ? known : p) });
   assert.equal((back as Pid[])[0], known);
 });
 
-test('several terms follow each other in one buffer', () => {
+test('several terms can be written to and read from one buffer', () => {
   const writer = new TermWriter(1);
   writer.term(tuple(1, 'a'));
   writer.term('x'.repeat(5000));

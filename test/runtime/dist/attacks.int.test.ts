@@ -1,6 +1,6 @@
 /**
- * A whole node under attack, with and without a system thread. In every test the offender is closed, the node's memory
- * stays bounded, and a well-behaved node talks to it all the time without losing its connection or a message.
+ * Attacks a real node, with and without a system thread. In every test the node must disconnect the attacker, use
+ * bounded memory, and keep serving a well-behaved peer without losing a message.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -20,7 +20,7 @@ function refused(victim: Victim, code: string, who: string): Promise<RegExpExecA
 for (const threads of SYSTEM_THREADS) {
   const where = threads === 0 ? 'on one thread' : 'with a system thread';
 
-  test(`garbage, long messages and a wrong cookie before the proof are closed at once, ${where}`, async (t) => {
+  test(`garbage, oversized messages and a wrong cookie close an unauthenticated connection at once, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 60 * MB }, async (victim) => {
       const pokes = [
         Buffer.from('GET / HTTP/1.1\r\n\r\n'),
@@ -44,7 +44,7 @@ for (const threads of SYSTEM_THREADS) {
     });
   });
 
-  test(`after the proof, frames that are wrong or too large cost the connection only, ${where}`, async (t) => {
+  test(`invalid or oversized frames from an authenticated peer close only its connection, ${where}`, async (t) => {
     await underAttack(t, { threads, limits: { frameBytesMax: 4 * MB }, grownMax: 120 * MB }, async (victim) => {
       const deep = Buffer.concat([Buffer.alloc(3 * MB, Buffer.from('6c00000001', 'hex')), Buffer.from([106])]);
       const big = Buffer.alloc(10 * MB);
@@ -52,15 +52,16 @@ for (const threads of SYSTEM_THREADS) {
       const hostile: Readonly<Record<string, (attacker: Attacker) => void>> = {
         'unknown op': ({ peer }) => peer.frame(new Uint8Array([131, 68, 0, 104, 2, 97, 99, 97, 1])),
         'no header': ({ peer }) => peer.frame(new Uint8Array([1, 2, 3, 4])),
-        'link for another': ({ peer }) => peer.frame(frameOf({ kind: 'link', from: stranger, to: stranger }, null)),
-        'payload cut off': (a) => a.peer.frame(toName(a.pid(), 'hoard', new Uint8Array([108, 0, 0, 0, 9, 97, 1]))),
-        'payload no term': (a) => a.peer.frame(toName(a.pid(), 'hoard', new Uint8Array([255]))),
+        'link from another node': ({ peer }) =>
+          peer.frame(frameOf({ kind: 'link', from: stranger, to: stranger }, null)),
+        'truncated payload': (a) => a.peer.frame(toName(a.pid(), 'hoard', new Uint8Array([108, 0, 0, 0, 9, 97, 1]))),
+        'invalid payload': (a) => a.peer.frame(toName(a.pid(), 'hoard', new Uint8Array([255]))),
         'not a number': (a) => a.peer.frame(toName(a.pid(), 'hoard', Buffer.from('467ff8000000000000', 'hex'))),
         'deep term': (a) => a.peer.frame(toName(a.pid(), 'hoard', deep)),
-        'a list as long as the world': (a) => a.peer.frame(toName(a.pid(), 'hoard', Buffer.from('6cffffffff', 'hex'))),
+        'huge list length': (a) => a.peer.frame(toName(a.pid(), 'hoard', Buffer.from('6cffffffff', 'hex'))),
         'frame over the limit': ({ peer }) => peer.write(Buffer.from([0x7f, 255, 255, 255])),
-        'frame over the limit, all of it': ({ peer }) => peer.frame(big),
-        'parts over the limit': ({ peer }) => {
+        'complete frame over the limit': ({ peer }) => peer.frame(big),
+        'fragments over the limit': ({ peer }) => {
           peer.frame(
             Buffer.concat([Buffer.from('8345000000000000000100000000000000ff00', 'hex'), big.subarray(0, 3 * MB)]),
           );
@@ -80,7 +81,7 @@ for (const threads of SYSTEM_THREADS) {
     });
   });
 
-  test(`a payload that is no term in the name of another node costs its sender the connection, not the other, ${where}`, async (t) => {
+  test(`an invalid message with a forged sender disconnects the forger and not the impersonated node, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 60 * MB }, async (victim, good) => {
       const attacker = await Attacker.proved(t, 'forger@h', victim);
       const innocent = await good.run((self) => self.pid);
@@ -90,7 +91,7 @@ for (const threads of SYSTEM_THREADS) {
     });
   });
 
-  test(`a peer that floods with new atoms is closed, and the others may still bring new ones, ${where}`, async (t) => {
+  test(`a peer that floods the node with atoms is disconnected, and other peers can still send new atoms, ${where}`, async (t) => {
     await underAttack(t, { threads, limits: { atomsMax: 20_000 }, grownMax: 100 * MB }, async (victim, good) => {
       for (const round of ['one', 'two']) {
         const attacker = await Attacker.proved(t, `flood-${round}@h`, victim);
@@ -106,10 +107,10 @@ for (const threads of SYSTEM_THREADS) {
   });
 
   test(
-    `a stream of ever new atoms that nobody keeps does not fill memory, ${where}`,
+    `a stream of new atoms that no process retains uses bounded memory, ${where}`,
     { skip: unlessSoak },
     async (t) => {
-      // The budget of a connection, 250,000 atoms, with names of 110 characters.
+      // The memory limit allows for a connection's full budget of 250,000 atoms of 110 characters each.
       await underAttack(t, { threads, grownMax: 400 * MB }, async (victim) => {
         const attacker = await Attacker.proved(t, 'names@h', victim);
         for (let i = 0; i < 300 && !attacker.closed; i++) {
@@ -119,7 +120,7 @@ for (const threads of SYSTEM_THREADS) {
           );
           attacker.socket.write(Buffer.concat(bodies.map(withLength32)));
           await new Promise((resolve) => setTimeout(resolve, 1));
-          await until(() => attacker.socket.writableLength === 0 || attacker.closed, 'the socket to take it');
+          await until(() => attacker.socket.writableLength === 0 || attacker.closed, 'the socket to drain');
         }
       });
     },
@@ -137,12 +138,12 @@ for (const threads of SYSTEM_THREADS) {
   });
 }
 
-test('the check of memory sees a node that keeps what it is sent', async (t) => {
+test('control: the memory check detects a node that retains its messages', async (t) => {
   const attack = underAttack(t, { threads: 0, grownMax: 60 * MB }, async (victim) => {
     const attacker = await Attacker.proved(t, 'load@h', victim);
     for (let i = 0; i < 100; i++)
       attacker.peer.frame(toName(attacker.pid(), 'hoard', termBytes(new Uint8Array(MB).fill(i))));
-    await until(() => attacker.socket.writableLength === 0, 'the socket to take it');
+    await until(() => attacker.socket.writableLength === 0, 'the socket to drain');
   });
   await assert.rejects(attack, /memory grew by/);
 });

@@ -1,4 +1,7 @@
-/** A peer that does not read: who sends to it is held back, nothing is lost, memory is bounded, and others go on. */
+/**
+ * Tests backpressure when a peer stops reading. Its senders must be suspended without losing messages, memory must stay
+ * bounded, and other processes must keep running.
+ */
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
@@ -35,7 +38,7 @@ function goOn(program: Program): void {
   program.kill('SIGCONT');
 }
 
-/** Starts a second program, and connects `node` and the victim with it. */
+/** Starts the node that the tests pause, in its own OS process, and connects `node` and the victim to it. */
 async function startSleeper(t: TestContext, victim: Victim, node: LocalNode, options: object = {}): Promise<Program> {
   const { program } = await startVictim(t, { name: SLEEPER, ...options }, victim.epmdPort);
   startPump(node, 1, false);
@@ -50,7 +53,7 @@ function countAt(node: LocalNode): Promise<unknown> {
   });
 }
 
-/** The messages come over another connection, or in parts that this question overtakes. */
+/** Polls the count, because the query can overtake messages that are fragmented or use another connection. */
 async function untilCounted(node: LocalNode, count: number): Promise<void> {
   const giveUpAt = Date.now() + 20_000;
   let counted = await countAt(node);
@@ -62,13 +65,13 @@ async function untilCounted(node: LocalNode, count: number): Promise<void> {
 }
 
 interface Pumping {
-  /** Messages sent so far. */
+  /** Returns the number of messages sent so far. */
   sent(): number;
-  /** Resolves when nothing more has been sent for a second; gives how many it were. */
+  /** Resolves to the number of messages sent, once that number has not changed for a second. */
   stalled(): Promise<number>;
 }
 
-/** Lets the victim send `count` messages of a megabyte to the sleeper. */
+/** Makes the victim send `count` messages of one megabyte to the sleeper. */
 function startPump(node: LocalNode, count: number, asyncDist: boolean): Pumping {
   let sent = 0;
   node.spawn(async (self: Self) => {
@@ -89,9 +92,9 @@ function startPump(node: LocalNode, count: number, asyncDist: boolean): Pumping 
 }
 
 for (const threads of SYSTEM_THREADS) {
-  const where = threads === 0 ? 'on one thread' : 'from another thread than the connections';
+  const where = threads === 0 ? 'on one thread' : 'with a system thread';
 
-  test(`a sender to a stopped node is held back and loses nothing; others go on, ${where}`, async (t) => {
+  test(`a sender to a paused node is suspended and loses no messages, while other processes run, ${where}`, async (t) => {
     const victim = await startVictim(t, { threads });
     const good = await startGood(t, victim);
     const sleeper = await startSleeper(t, victim, good);
@@ -101,7 +104,7 @@ for (const threads of SYSTEM_THREADS) {
     const pump = startPump(good, 200, false);
     const sent = await pump.stalled();
     const grown = (await memoryOf(good)) - before;
-    t.diagnostic(`held back after ${sent} MB, memory grew by ${(grown / MB).toFixed(1)} MB`);
+    t.diagnostic(`suspended after ${sent} MB, memory grew by ${(grown / MB).toFixed(1)} MB`);
     assert.ok(sent < 30, `${sent} messages of a megabyte were sent to a node that reads nothing`);
     assert.ok(grown < 80 * MB, `memory grew by ${grown / MB} MB`);
     goOn(sleeper);
@@ -112,7 +115,7 @@ for (const threads of SYSTEM_THREADS) {
     assert.ok((took.at(-1) as number) < 3_000);
   });
 
-  test(`who asked not to be held back fills the backlog, and the connection ends with overload, ${where}`, async (t) => {
+  test(`a sender with asyncDist fills the backlog until the connection closes with overload, ${where}`, async (t) => {
     const victim = await startVictim(t, { threads, limits: { backlogBytesMax: 30 * MB } });
     const good = await startGood(t, victim);
     const sleeper = await startSleeper(t, victim, good);
@@ -128,7 +131,7 @@ for (const threads of SYSTEM_THREADS) {
     goOn(sleeper);
   });
 
-  test(`DOWN signals to a node that does not read are all there when it reads again, ${where}`, async (t) => {
+  test(`all DOWN signals to a paused node arrive when it resumes, ${where}`, async (t) => {
     const victim = await startVictim(t, {});
     const node = await startGood(t, victim, { threads });
     const sleeper = await startSleeper(t, victim, node);
@@ -137,7 +140,7 @@ for (const threads of SYSTEM_THREADS) {
       for (const pid of watched) self.send(at('watcher', SLEEPER), tuple(self.pid, pid));
       for (const _ of watched) assert.equal(await self.receive(PATIENCE), atom('watching'));
       stop(sleeper);
-      // Over the mark, in the name of others: this process must not be held back while it lets them end.
+      // Exceed the high-water mark with asyncDist, so that this process can still tell the others to exit.
       self.setAsyncDist(true);
       for (let i = 0; i < 20; i++) self.send(at('tally', SLEEPER), 'x'.repeat(MB));
       for (const pid of watched) self.send(pid, atom('over'));
@@ -151,7 +154,7 @@ for (const threads of SYSTEM_THREADS) {
     await untilCounted(node, 21);
   });
 
-  test(`a process that is held back hears of the loss of the node that holds it, ${where}`, async (t) => {
+  test(`a suspended sender receives a DOWN message when the paused node times out, ${where}`, async (t) => {
     const netTicktimeMs = 2_000;
     const victim = await startVictim(t, { netTicktimeMs });
     const node = await startGood(t, victim, { threads, netTicktimeMs });
@@ -167,7 +170,7 @@ for (const threads of SYSTEM_THREADS) {
     goOn(sleeper);
   });
 
-  test(`sendNosuspend and drained say when a node does not read, ${where}`, async (t) => {
+  test(`sendNosuspend and drained report that a node is not reading, ${where}`, async (t) => {
     const victim = await startVictim(t, {});
     const node = await startGood(t, victim, { threads });
     const sleeper = await startSleeper(t, victim, node);
@@ -181,7 +184,7 @@ for (const threads of SYSTEM_THREADS) {
         taken += 1;
         await delay(20);
       }
-      assert.ok(taken > 1 && taken < 30, `${taken} messages were taken`);
+      assert.ok(taken > 1 && taken < 30, `${taken} messages were accepted`);
       assert.equal(await self.receive({ timeoutMs: 1, otherwise: 'not held' }), 'not held');
       self.send(to, 'x'.repeat(MB));
       let drained = false;
@@ -222,7 +225,7 @@ test('a connection that is far over the backlog limit is closed once', async (t)
   goOn(sleeper);
 });
 
-test('messages that wait for a connection to be made are bounded too', async (t) => {
+test('the queue of messages that wait for a connection is bounded', async (t) => {
   const limits = { backlogBytesMax: 5 * MB };
   const nowhere = await LocalNode.start({
     name: 'waiting@127.0.0.1',
@@ -237,6 +240,6 @@ test('messages that wait for a connection to be made are bounded too', async (t)
   await nowhere.run((self) => {
     for (let i = 0; i < 7; i++) self.send(at('x', 'nobody@127.0.0.1'), 'x'.repeat(MB));
   });
-  await until(() => reasons.length > 0, 'the queue to be given up');
+  await until(() => reasons.length > 0, 'the queue to be dropped');
   assert.deepEqual(reasons, ['overload']);
 });

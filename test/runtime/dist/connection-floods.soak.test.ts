@@ -1,7 +1,7 @@
 /**
- * Many connections that come to nothing, over TCP and over TLS, with and without a system thread: that say nothing,
- * that stop in the middle of the handshake. All but a few are closed at once, those few when their time is up; memory
- * stays bounded, and a node that means it gets in meanwhile.
+ * Floods a node with connections that stay silent or stall in the handshake, over TCP and TLS, with and without a
+ * system thread. The node must close all but the newest at once, and those after the handshake timeout. Memory must
+ * stay bounded, and a legitimate node must be able to connect in the meantime.
  */
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
@@ -18,23 +18,23 @@ import { COOKIE, VICTIM, withLength32, type Victim } from '../../kit/wire.ts';
 import { SYSTEM_THREADS } from '../../kit/soak.ts';
 
 const MB = 1_000_000;
-/** Handshakes at a time: `handshakesMax` as it is when nobody says otherwise. */
+/** The default of `handshakesMax`, the limit on concurrent handshakes. */
 const KEPT = 64;
-/** So many at a time, so that the system takes all of them. */
+/** The number of connections to open at a time, small enough for the OS to accept all of them. */
 const WAVE = 50;
-/** A handshake has seven seconds; a busy machine may need them for what is done here meanwhile. */
+/** Just under the handshake timeout of 7 s, which can pass during the test on a busy machine. */
 const HANDSHAKE_MS = 6_000;
 
 interface Crowd {
   readonly size: number;
   closed: number;
-  /** When the last of them was opened. */
+  /** The time at which the last connection was opened. */
   openedAt: number;
-  /** Bytes that came back. */
+  /** The number of bytes received on all connections. */
   received: number;
 }
 
-/** Opens so many connections; `speak` says what there is to say on each. */
+/** Opens `size` connections, and calls `speak` for each one once it is established. */
 async function gather(
   t: TestContext,
   size: number,
@@ -47,7 +47,7 @@ async function gather(
   for (let i = 0; i < size; i++) {
     const socket = open();
     socket.on('error', () => undefined).on('close', () => (crowd.closed += 1));
-    // Reads, so that it notices its end.
+    // A socket notices that it was closed only if it reads.
     socket.on('data', (bytes) => (crowd.received += bytes.length));
     socket.once('authorized' in socket ? 'secureConnect' : 'connect', () => speak(socket, i));
     sockets.push(socket);
@@ -57,7 +57,9 @@ async function gather(
   return crowd;
 }
 
-/** All but the newest go at once; while those are there somebody gets in; in the end all are gone. */
+/**
+ * Asserts that all but the newest connections close at once, that a node can connect, and that the rest close later.
+ */
 async function assertDispersed(
   t: TestContext,
   crowd: Crowd,
@@ -66,7 +68,7 @@ async function assertDispersed(
 ): Promise<void> {
   await until(() => crowd.closed >= crowd.size - KEPT, 'all but the newest to be closed');
   const isInTime = performance.now() - crowd.openedAt < HANDSHAKE_MS;
-  if (isInTime) assert.ok(crowd.closed < crowd.size, 'the last ones may still speak');
+  if (isInTime) assert.ok(crowd.closed < crowd.size, 'the newest connections stay open until the timeout');
   const late = await LocalNode.start({
     name: 'late@127.0.0.1',
     cookie: COOKIE,
@@ -79,7 +81,7 @@ async function assertDispersed(
   await until(() => crowd.closed === crowd.size, 'all to be closed');
 }
 
-/** Over TLS handshake messages have the longer length, as OTP has it there. */
+/** Sends a name message. Over TLS, handshake messages have a four-byte length, as in OTP. */
 const say =
   (withLength: (body: Uint8Array) => Uint8Array) =>
   (socket: Socket, i: number): void => {
@@ -92,7 +94,7 @@ for (const threads of SYSTEM_THREADS) {
   const where = threads === 0 ? 'on one thread' : 'with a system thread';
   const overTls = { skip: skipWithoutOpenssl() };
 
-  test(`1,000 connections that say nothing cost little, are closed, and keep no one out, ${where}`, async (t) => {
+  test(`a flood of 1,000 silent connections is closed, uses little memory and locks no node out, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 80 * MB }, async (victim) => {
       const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
       await assertDispersed(t, crowd, victim, undefined);
@@ -100,21 +102,17 @@ for (const threads of SYSTEM_THREADS) {
     });
   });
 
-  test(
-    `1,000 connections that say nothing to a node with TLS, not even its handshake, ${where}`,
-    overTls,
-    async (t) => {
-      const { node: tls } = makeCertificates(t);
-      await underAttack(t, { threads, tls, grownMax: 120 * MB }, async (victim) => {
-        const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
-        await assertDispersed(t, crowd, victim, tls);
-        assert.equal(crowd.received, 0);
-      });
-    },
-  );
+  test(`a flood of 1,000 connections that never start the TLS handshake is closed, ${where}`, overTls, async (t) => {
+    const { node: tls } = makeCertificates(t);
+    await underAttack(t, { threads, tls, grownMax: 120 * MB }, async (victim) => {
+      const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
+      await assertDispersed(t, crowd, victim, tls);
+      assert.equal(crowd.received, 0);
+    });
+  });
 
   test(
-    `150 connections with a good certificate that say nothing after the TLS handshake, ${where}`,
+    `a flood of 150 connections that stay silent after a valid TLS handshake is closed, ${where}`,
     overTls,
     async (t) => {
       const { node: tls } = makeCertificates(t);
@@ -126,22 +124,22 @@ for (const threads of SYSTEM_THREADS) {
     },
   );
 
-  test(`1,000 handshakes that stop after the name are closed, bring nobody up, and keep no one out, ${where}`, async (t) => {
+  test(`a flood of 1,000 handshakes that stall after the name is closed and locks no node out, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 80 * MB }, async (victim) => {
       const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), say(withLength16));
       await assertDispersed(t, crowd, victim, undefined);
-      assert.ok(crowd.received > 0, 'the challenge came');
+      assert.ok(crowd.received > 0, 'the node sent a challenge');
       assert.doesNotMatch(victim.program.output(), /event up half/);
     });
   });
 
-  test(`150 handshakes over TLS that stop after the name, ${where}`, overTls, async (t) => {
+  test(`a flood of 150 handshakes over TLS that stall after the name is closed, ${where}`, overTls, async (t) => {
     const { node: tls } = makeCertificates(t);
     await underAttack(t, { threads, tls, grownMax: 150 * MB }, async (victim) => {
       const open = (): Socket => connectTls({ ...tls, host: '127.0.0.1', port: victim.port } as object);
       const crowd = await gather(t, 150, open, say(withLength32));
       await assertDispersed(t, crowd, victim, tls);
-      assert.ok(crowd.received > 0, 'the challenge came');
+      assert.ok(crowd.received > 0, 'the node sent a challenge');
       assert.doesNotMatch(victim.program.output(), /event up half/);
     });
   });

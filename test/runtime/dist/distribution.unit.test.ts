@@ -1,4 +1,4 @@
-/** Whole nodes over the memory transport, in virtual time. */
+/** Tests the distribution layer over the in-memory transport, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerInfo } from '../../../runtime/dist/distribution-types.ts';
@@ -16,7 +16,7 @@ async function pair(world: MemoryWorld): Promise<readonly [TestNode, TestNode]> 
   return [a, b];
 }
 
-test('a first send connects; what was sent meanwhile arrives in order; both sides are up once', async () => {
+test('the first send connects, queued messages arrive in order, and each side reports up once', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   for (let i = 0; i < 20; i++) sendText(a, b, i);
@@ -53,7 +53,7 @@ test('two visible nodes are visible to each other', async () => {
   );
 });
 
-test('byte-by-byte delivery changes nothing', async () => {
+test('messages arrive intact when the network delivers one byte at a time', async () => {
   const world = new MemoryWorld(1, 1);
   const [a, b] = await pair(world);
   for (let i = 0; i < 5; i++) sendText(a, b, `message ${i}`);
@@ -90,7 +90,7 @@ test('all kinds of signals arrive as they were sent', async () => {
   ]);
 });
 
-test('simultaneous connects end in one connection, and nothing that was queued is lost', async () => {
+test('simultaneous connects result in one connection and lose no queued message', async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const world = new MemoryWorld(seed);
     world.latencyMs = () => Math.floor(world.env.random() * 20);
@@ -105,7 +105,7 @@ test('simultaneous connects end in one connection, and nothing that was queued i
   }
 });
 
-test('another cookie: the dialler hears bad_cookie once and loses its queue, the acceptor refuses', async () => {
+test('with different cookies both sides report bad_cookie once, and queued messages are dropped', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h', { cookie: 'other' });
   const b = await world.start('b@h');
@@ -119,7 +119,7 @@ test('another cookie: the dialler hears bad_cookie once and loses its queue, the
   assert.equal(world.network.connectionCount, 0);
 });
 
-test('a node that nobody knows, or that does not listen, is unreachable', async () => {
+test('a node that is unknown or not listening is unreachable', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h');
   world.addresses.set('gone@h', { host: '127.0.0.1', port: 1 });
@@ -130,7 +130,7 @@ test('a node that nobody knows, or that does not listen, is unreachable', async 
   assert.deepEqual(a.dist.peers(), []);
 });
 
-test('the node that answers must be the one that was dialled', async () => {
+test('a connection fails if the peer is not the node that was dialed', async () => {
   const world = new MemoryWorld();
   const [a] = await pair(world);
   world.addresses.set('c@h', world.addresses.get('b@h') as { host: string; port: number });
@@ -139,7 +139,7 @@ test('the node that answers must be the one that was dialled', async () => {
   assert.deepEqual(a.events, ['error bad_name', 'unreachable c@h bad_name']);
 });
 
-test('a lost connection is down once on both sides, and the next send connects anew', async () => {
+test('each side reports a lost connection once, and the next send reconnects', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   sendText(a, b, 1);
@@ -154,7 +154,7 @@ test('a lost connection is down once on both sides, and the next send connects a
   assert.ok((a.peers[1]?.connectionId ?? 0) > (a.peers[0]?.connectionId ?? 0));
 });
 
-test('a send from inside onDown belongs to the next connection', async () => {
+test('a message sent from onDown uses the next connection', async () => {
   const world = new MemoryWorld();
   const b = await world.start('b@h');
   const a: TestNode = await world.start('a@h', { onDown: () => void sendText(a, b, 'again') });
@@ -166,7 +166,7 @@ test('a send from inside onDown belongs to the next connection', async () => {
   assert.deepEqual(b.messages, ['again']);
 });
 
-test('disconnect sends what waits, then both sides are down', async () => {
+test('disconnect flushes pending messages, and then both sides report down', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   void a.dist.connect(b.name);
@@ -182,7 +182,7 @@ test('disconnect sends what waits, then both sides are down', async () => {
   assert.deepEqual(b.events, ['up a@h', 'down a@h closed']);
 });
 
-test('what cannot be sent throws, before and after connecting, and spoils nothing', async () => {
+test('sending an unsendable value throws, before and after connecting, and affects no other message', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   const notSendable = (error: unknown): boolean => hasCode(error, 'not_sendable');
@@ -196,7 +196,7 @@ test('what cannot be sent throws, before and after connecting, and spoils nothin
   assert.deepEqual(b.messages, [1, 2, 3]);
 });
 
-test('a message is what it was when it was sent', async () => {
+test('mutating a message after sending it does not change what arrives', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   const list = [1];
@@ -206,7 +206,7 @@ test('a message is what it was when it was sent', async () => {
   assert.deepEqual(b.messages, [[1]]);
 });
 
-test('messages of others go between the parts of a large one, those of its sender after it', async () => {
+test('a large message is overtaken by messages of other senders, but not of its own sender', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   void a.dist.connect(b.name);
@@ -219,7 +219,7 @@ test('messages of others go between the parts of a large one, those of its sende
   assert.deepEqual(b.messages, ['of another', large, 'of the same']);
 });
 
-test('large messages before the connection is there arrive in order', async () => {
+test('large messages sent before the connection is up arrive in order', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   const sizes = [1, 70_000, 3, 500_000, 65_536, 2];
@@ -231,7 +231,7 @@ test('large messages before the connection is there arrive in order', async () =
   );
 });
 
-test('send says when too much waits, and drained says when it is gone', async () => {
+test('send returns false above the high-water mark, and drained resolves once the buffer drains', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h', { highWaterBytes: 100_000 });
   const b = await world.start('b@h');
@@ -251,7 +251,7 @@ test('send says when too much waits, and drained says when it is gone', async ()
   assert.equal(b.messages.length, sent + 2);
 });
 
-test('a peer that reads nothing is given up over the backlog limit', async () => {
+test('a peer that does not read is disconnected at the backlog limit', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h', { backlogBytesMax: 500_000 });
   const b = await world.start('b@h');
@@ -263,7 +263,7 @@ test('a peer that reads nothing is given up over the backlog limit', async () =>
   assert.deepEqual(a.events, ['up b@h', 'down b@h overload']);
 });
 
-test('ticks keep an idle connection for ever', async () => {
+test('ticks keep an idle connection open indefinitely', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   void a.dist.connect(b.name);
@@ -271,7 +271,7 @@ test('ticks keep an idle connection for ever', async () => {
   assert.deepEqual([a.events, b.events], [['up b@h'], ['up a@h']]);
 });
 
-test('a silent peer is down after 1 to 1.25 tick times, once', async () => {
+test('a silent peer is reported down once, after 1 to 1.25 tick times', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h', { netTicktimeMs: 8_000 });
   const b = await world.start('b@h', { netTicktimeMs: 8_000 });
@@ -286,7 +286,7 @@ test('a silent peer is down after 1 to 1.25 tick times, once', async () => {
   assert.deepEqual(a.events, ['up b@h', 'down b@h net_tick_timeout']);
 });
 
-test('each node says how long it may be silent: the others give it up by that, and are held to their own word', async () => {
+test('each node is timed out by the silence limit that it advertises itself', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h', { silenceMs: 4_000 });
   const b = await world.start('b@h', { silenceMs: 40_000 });
@@ -302,7 +302,7 @@ test('each node says how long it may be silent: the others give it up by that, a
   assert.deepEqual(a.events, ['up b@h', 'down b@h net_tick_timeout']);
 });
 
-test('a node that stood still for ten tick times keeps its peers', async () => {
+test('a node that was paused for ten tick times keeps its peers', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   void a.dist.connect(b.name);
@@ -312,7 +312,7 @@ test('a node that stood still for ten tick times keeps its peers', async () => {
   assert.deepEqual([a.events, b.events], [['up b@h'], ['up a@h']]);
 });
 
-test('stop: every peer is down once, the port is free, later sends do nothing', async () => {
+test('stop reports each peer down once and closes the port, and later sends do nothing', async () => {
   const world = new MemoryWorld();
   const [a, b] = await pair(world);
   void a.dist.connect(b.name);
@@ -332,7 +332,7 @@ test('stop: every peer is down once, the port is free, later sends do nothing', 
   assert.equal(world.network.connectionCount, 0);
 });
 
-test('a port in use, a bad name and an empty cookie are refused', async () => {
+test('a port in use, an invalid name and an empty cookie are rejected', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h');
   const listen = { host: '127.0.0.1', port: a.dist.port };
@@ -343,7 +343,7 @@ test('a port in use, a bad name and an empty cookie are refused', async () => {
   await assert.rejects(world.start('b@h', { cookie: '' }), (error) => hasCode(error, 'badarg'));
 });
 
-test('an address that cannot be is told of, and ends nothing', async () => {
+test('an invalid peer address is reported as bad_address and does not crash the node', async () => {
   for (const port of [99_999, NaN]) {
     const directory = createResolveDirectory(() => ({ host: '127.0.0.1', port }));
     let onUnreachable: () => void = () => undefined;

@@ -1,4 +1,4 @@
-/** Two nodes under one name, as when a container is scaled with its variables. */
+/** Tests two nodes with the same name, as when a container is replicated with identical environment variables. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate } from '../../../kv/index.ts';
@@ -7,7 +7,7 @@ import type { Address } from '../../../runtime/transport/transport.ts';
 import { until } from '../../kit/wait.ts';
 import { LogRecorder } from '../../kit/log.ts';
 
-test('two nodes of one name are named in the log; a new life that takes over is not', async (t) => {
+test('two live nodes with the same name are logged, but a single takeover of the name is not', async (t) => {
   const log = new LogRecorder();
   const start = async (name: string): Promise<LocalNode> => {
     const resolve = (): { host: string; port: number } => ({ host: '127.0.0.1', port: hub.port as number });

@@ -1,4 +1,4 @@
-/** Our EPMD client with the real epmd, and real Erlang nodes with our EPMD server. */
+/** Tests the EPMD client against the real epmd, and the EPMD server against real Erlang nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realEnv } from '../../../runtime/env.ts';
@@ -10,7 +10,7 @@ import { ERL_MISSING, startErl, startRealEpmd } from './erl-node.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 
-test('our client registers, looks up and lists at a real epmd', { skip: ERL_MISSING }, async (t) => {
+test('the EPMD client registers, looks up and lists names at a real epmd', { skip: ERL_MISSING }, async (t) => {
   const port = await freePort();
   const epmd = startRealEpmd(port);
   t.after(() => epmd.kill('SIGKILL'));
@@ -34,19 +34,23 @@ test('our client registers, looks up and lists at a real epmd', { skip: ERL_MISS
   registered.close();
 });
 
-test('two real nodes register, list and ping each other through our EPMD server', { skip: ERL_MISSING }, async (t) => {
-  const server = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
-  t.after(() => server.close());
-  const options = { cookie: 'C', epmdPort: server.port, args: ['-start_epmd', 'false'] };
-  const starting = ['e1@127.0.0.1', 'e2@127.0.0.1'].map((name) => startErl({ ...options, name }));
-  const nodes = await Promise.all(starting);
-  t.after(() => nodes.forEach((node) => node.kill()));
-  assert.deepEqual(server.names.map(({ name }) => name).sort(), ['e1', 'e2']);
-  assert.equal(await nodes[0]?.eval("net_adm:ping('e2@127.0.0.1')"), 'pong');
-  const listed = await nodes[0]?.eval('lists:sort(element(2, net_adm:names({127,0,0,1})))');
-  assert.match(String(listed), /^\[\{"e1",\d+\},\{"e2",\d+\}\]$/);
-  const creations = await Promise.all(nodes.map((node) => node.eval('erlang:system_info(creation)')));
-  assert.equal(new Set(creations).size, 2);
-  nodes[0]?.kill();
-  await until(() => server.names.length === 1, 'the killed node to be forgotten');
-});
+test(
+  'two Erlang nodes register with the built-in EPMD server, list names and ping each other',
+  { skip: ERL_MISSING },
+  async (t) => {
+    const server = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
+    t.after(() => server.close());
+    const options = { cookie: 'C', epmdPort: server.port, args: ['-start_epmd', 'false'] };
+    const starting = ['e1@127.0.0.1', 'e2@127.0.0.1'].map((name) => startErl({ ...options, name }));
+    const nodes = await Promise.all(starting);
+    t.after(() => nodes.forEach((node) => node.kill()));
+    assert.deepEqual(server.names.map(({ name }) => name).sort(), ['e1', 'e2']);
+    assert.equal(await nodes[0]?.eval("net_adm:ping('e2@127.0.0.1')"), 'pong');
+    const listed = await nodes[0]?.eval('lists:sort(element(2, net_adm:names({127,0,0,1})))');
+    assert.match(String(listed), /^\[\{"e1",\d+\},\{"e2",\d+\}\]$/);
+    const creations = await Promise.all(nodes.map((node) => node.eval('erlang:system_info(creation)')));
+    assert.equal(new Set(creations).size, 2);
+    nodes[0]?.kill();
+    await until(() => server.names.length === 1, 'the killed node to be unregistered');
+  },
+);

@@ -1,4 +1,4 @@
-/** What else is on the machine of an EPMD that a node serves. */
+/** Tests the built-in EPMD server on a machine that it shares with other users and applications. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -19,7 +19,7 @@ import { errorWith } from '../../kit/errors.ts';
 
 const host = '127.0.0.1';
 
-test('a door under another name of the address of the EPMD leaves that free', async (t) => {
+test('an EPMD proxy does not occupy the address of the EPMD server when its host is an alias of that address', async (t) => {
   const address = { host, port: await freePort() };
   const door = new EpmdDoor({ env: realEnv, transport: tcpTransport, address }, () => ['localhost']);
   t.after(() => door.close());
@@ -28,8 +28,8 @@ test('a door under another name of the address of the EPMD leaves that free', as
 });
 
 test(
-  'who asks for the user of a socket does not pay for all sockets of the machine',
-  { skip: process.platform !== 'linux' && 'only Linux tells' },
+  'many concurrent lookups of socket owners cost little more than one lookup',
+  { skip: process.platform !== 'linux' && 'only Linux reports the owner of a socket' },
   async (t) => {
     const server = createServer().listen(0, host);
     t.after(() => server.close());
@@ -48,7 +48,7 @@ test(
   },
 );
 
-test('where there is no room, a node does not say that somebody else has its name', async (t) => {
+test('a full EPMD server is reported as epmd_full and not as a taken name', async (t) => {
   const env = new VirtualEnv();
   const ask = { env, transport: new MemoryNetwork({ env }).transport(), address: { host, port: 4369 } };
   const directory = createEpmdDirectory({ ...ask, port: 4369, serve: false });
@@ -67,7 +67,7 @@ test('where there is no room, a node does not say that somebody else has its nam
   assert.match(reports.join(), /^epmd_name_refused early@/);
 });
 
-test('while there is room nobody waits for the table of sockets; who goes on sending loses his name', async (t) => {
+test('EPMD looks up no socket owner while it has capacity, and unregisters a client that keeps sending', async (t) => {
   const user = t.mock.method(SocketConnection.prototype, 'user');
   const server = await startEpmdServer(tcpTransport, realEnv, { host, port: 0 });
   t.after(() => server.close());

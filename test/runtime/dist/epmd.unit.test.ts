@@ -1,3 +1,4 @@
+/** Tests the EPMD client, the built-in EPMD server and the node directories. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -21,7 +22,7 @@ import { until } from '../../kit/wait.ts';
 import { freePort } from '../../kit/ports.ts';
 import { badarg } from '../../kit/errors.ts';
 
-const linux = { skip: process.platform === 'linux' ? false : 'the system does not tell' };
+const linux = { skip: process.platform === 'linux' ? false : 'only Linux reports the owner of a socket' };
 const cleanUps: (() => unknown)[] = [];
 after(async () => {
   for (const cleanUp of cleanUps) await cleanUp();
@@ -40,7 +41,7 @@ function registered(result: EpmdRegisterResult): EpmdRegistered {
   return result as EpmdRegistered;
 }
 
-test('our client registers, looks up and lists at our server', async () => {
+test('the EPMD client registers, looks up and lists names at the built-in server', async () => {
   const { ask } = await tcpServer();
   const first = registered(await askRegister(ask, 'n1', 1001, true));
   assert.ok(first.creation > 3);
@@ -54,7 +55,7 @@ test('our client registers, looks up and lists at our server', async () => {
   ]);
 });
 
-test('a name is taken while its socket lives, then free again with another creation', async () => {
+test('a name is taken while its socket is open, and gets a new creation when it is registered again', async () => {
   const { ask } = await tcpServer();
   const first = registered(await askRegister(ask, 'n1', 1001, true));
   assert.deepEqual(await askRegister(ask, 'n1', 1002, true), { kind: 'taken' });
@@ -64,14 +65,14 @@ test('a name is taken while its socket lives, then free again with another creat
   assert.notEqual(registered(again).creation, first.creation);
 });
 
-test('a question that nobody hears fails with epmd_unreachable', async () => {
+test('a request fails with epmd_unreachable if no server is listening', async () => {
   const address = { host: '127.0.0.1', port: await freePort() };
   const ask = { transport: tcpTransport, env: realEnv, address };
   await assert.rejects(askNames(ask), (error) => hasCode(error, 'epmd_unreachable'));
   assert.deepEqual(await askRegister(ask, 'n', 1, true), { kind: 'unreachable', reason: 'refused' });
 });
 
-test('a server answers a request that comes byte by byte, and drops garbage, excess and silence', async () => {
+test('the server accepts a request that arrives byte by byte, and drops invalid, oversized and stalled requests', async () => {
   const env = new VirtualEnv();
   const network = new MemoryNetwork({ env, chunkBytesMax: 1 });
   const transport = network.transport();
@@ -99,12 +100,12 @@ test('a server answers a request that comes byte by byte, and drops garbage, exc
   assert.deepEqual(server.names, [{ name: 'slow', port: 7 }]);
 });
 
-test('names that would forge lines of the list, or are too long, are refused as real epmd refuses: result 1', async () => {
+test('names that are too long or could forge lines of the name list are rejected as the real epmd rejects them', async () => {
   const { ask } = await tcpServer();
   for (const bad of ['n\nname evil at port 1', 'two words', 'a@b', 'nul\0', 'x'.repeat(256)]) {
     assert.deepEqual(await askRegister(ask, bad, 1001, true), { kind: 'taken' }, bad);
   }
-  // Names beyond ASCII, which Erlang has: UTF-8 as it comes.
+  // Erlang allows names that are not ASCII. Their UTF-8 bytes pass through unchanged.
   const polish = Buffer.from('wałek').toString('latin1');
   for (const good of [polish, 'x'.repeat(255)]) registered(await askRegister(ask, good, 1001, true));
   assert.deepEqual(
@@ -113,7 +114,7 @@ test('names that would forge lines of the list, or are too long, are refused as 
   );
 });
 
-test('whoever registers all he can, and leaves connections idle, takes no name and keeps no other user out', async () => {
+test('a user who floods EPMD with names and idle connections cannot evict or lock out another user', async () => {
   const env = new VirtualEnv();
   const memory = new MemoryNetwork({ env }).transport();
   let user = 1000;
@@ -152,7 +153,7 @@ test('whoever registers all he can, and leaves connections idle, takes no name a
   for (const name of ['first', 'late']) assert.ok(server.names.some((held) => held.name === name));
 });
 
-test('a TCP connection within the machine knows whose program is at its other end', linux, async () => {
+test('a local TCP connection reports the user id of its peer', linux, async () => {
   const users: Promise<number | null>[] = [];
   const accept = (connection: Connection): typeof NO_EVENTS => {
     users.push(connection.user?.() ?? Promise.resolve(null));
@@ -169,7 +170,7 @@ test('a TCP connection within the machine knows whose program is at its other en
   for (const connection of dialled) connection.destroy();
 });
 
-test('a connection that its program has closed does not pass for one of root', linux, async () => {
+test('a connection that its peer has closed is not attributed to root', linux, async () => {
   const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const dialled = connect((server.address() as AddressInfo).port, '127.0.0.1');
@@ -185,7 +186,7 @@ test('a connection that its program has closed does not pass for one of root', l
   }
 });
 
-test('users are told apart on ::1 too', linux, async (t) => {
+test('the user id of a peer is also found on ::1', linux, async (t) => {
   const server = createServer().listen(0, '::1');
   const listens = await once(server, 'listening').then(Boolean, () => false);
   if (!listens && process.env['CI'] !== 'true') return t.skip('no IPv6 here (with CI=true this is a failure)');
@@ -218,13 +219,13 @@ test('a directory serves EPMD itself when none runs, and a second one uses it', 
   two.close();
 });
 
-test('a directory that may not serve says that there is no EPMD', async () => {
+test('a directory with serve disabled fails with epmd_unreachable if no EPMD runs', async () => {
   const port = await freePort();
   const directory = createEpmdDirectory({ transport: tcpTransport, env: realEnv, port, serve: false });
   await assert.rejects(directory.register('n1@127.0.0.1', 1, true), (error) => hasCode(error, 'epmd_unreachable'));
 });
 
-test('a taken name is tried again for some seconds, since a killed node keeps it so long under load, then name_taken', async () => {
+test('registering a taken name is retried for five seconds and then fails with name_taken', async () => {
   const env = new VirtualEnv();
   const network = new MemoryNetwork({ env });
   const options = { transport: network.transport(), env };
@@ -252,7 +253,7 @@ test('a taken name is tried again for some seconds, since a killed node keeps it
   assert.deepEqual(outcomes, ['early name_taken', 'late registered']);
 });
 
-test('a node that was killed may have served EPMD: its next life waits until that port is free', async () => {
+test('a restarted node waits until its killed predecessor has released the EPMD port', async () => {
   const env = new VirtualEnv();
   const transport = new MemoryNetwork({ env }).transport();
   const former = await transport.listen({ host: '127.0.0.1', port: EPMD_PORT }, (connection) => {
@@ -269,7 +270,7 @@ test('a node that was killed may have served EPMD: its next life waits until tha
   assert.ok(registration !== undefined && directory.serving);
 });
 
-test('when the node that serves EPMD goes, another serves and all register again, keeping their creation', async () => {
+test('when the node that serves EPMD stops, another takes over and all names are registered again', async () => {
   const env = new VirtualEnv();
   const network = new MemoryNetwork({ env });
   const options = { transport: network.transport(), env };
@@ -293,12 +294,12 @@ test('when the node that serves EPMD goes, another serves and all register again
   assert.equal(new Set(creations).size, 3);
 });
 
-test('a node whose name somebody else took at the next EPMD says so', async (t) => {
+test('a node reports epmd_name_taken if another node took its name after EPMD restarted', async (t) => {
   const { ask, close } = await tcpServer();
   const onReport = t.mock.fn((_report: unknown) => undefined);
   distChannel.subscribe(onReport);
   t.after(() => distChannel.unsubscribe(onReport));
-  // its time stands still until the other one has the name
+  // The virtual clock stays paused until the other node has taken the name.
   const env = new VirtualEnv();
   const directory = createEpmdDirectory({ ...ask, env, port: ask.address.port, serve: false });
   const registration = await directory.register('n1@127.0.0.1', 1, true);
@@ -311,7 +312,7 @@ test('a node whose name somebody else took at the next EPMD says so', async (t) 
   assert.match(JSON.stringify(onReport.mock.calls[0]?.arguments), /"code":"epmd_name_taken".*"node":"n1@127/);
 });
 
-test('a taken-over EPMD over TCP serves again within a few seconds', async () => {
+test('another node takes over EPMD over real TCP when the serving node stops', async () => {
   const port = await freePort();
   const options = { transport: tcpTransport, env: realEnv, port };
   const first = createEpmdDirectory(options);
@@ -331,7 +332,7 @@ test('a taken-over EPMD over TCP serves again within a few seconds', async () =>
   two.close();
 });
 
-test('ERL_EPMD_PORT names the port, 4369 is the default', () => {
+test('ERL_EPMD_PORT sets the port, and the default is 4369', () => {
   assert.equal(epmdPortOf({}), 4369);
   assert.equal(epmdPortOf({ ERL_EPMD_PORT: '5000' }), 5000);
   assert.equal(epmdPortOf({ ERL_EPMD_PORT: '' }), 4369);
@@ -339,7 +340,7 @@ test('ERL_EPMD_PORT names the port, 4369 is the default', () => {
     assert.throws(() => epmdPortOf({ ERL_EPMD_PORT: wrong }), badarg({ variable: 'ERL_EPMD_PORT', received: wrong }));
 });
 
-test("a user's resolve finds nodes by their full name, and its errors mean unknown", async () => {
+test('a custom resolve function gets the full node name, and its errors mean unknown_node', async () => {
   const directory = createResolveDirectory((name) => {
     if (name === 'bad@h') throw new Error('no');
     return name === 'n1@h' ? { host: 'h', port: 5 } : null;
@@ -350,7 +351,7 @@ test("a user's resolve finds nodes by their full name, and its errors mean unkno
   assert.equal((await directory.register('n1@h', 5, true)).creation, 0);
 });
 
-test('who does not read a long answer is not waited for', async (t) => {
+test('the server drops a client that does not read a long reply', async (t) => {
   const env = new VirtualEnv();
   let asked: Connection | undefined;
   const listener = await listenForRequests(tcpTransport, env, { host: '127.0.0.1', port: 0 }, (_, connection) => {

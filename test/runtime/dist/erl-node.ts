@@ -1,6 +1,6 @@
 /**
- * A real Erlang node for a test. It is driven over its standard input, one expression per line, each answered by one
- * line; it ends with the test. Without `erl` tests skip, unless CI is set: then they fail.
+ * Runs a real Erlang node for a test. The node reads one expression per line from its standard input and prints one
+ * line in reply. If `erl` is missing, the tests are skipped, or fail if CI is set.
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -12,9 +12,9 @@ export interface ErlOptions {
   readonly name: string;
   readonly cookie: string;
   readonly epmdPort: number;
-  /** Names without a dot in their host, such as `localhost`. */
+  /** Whether to use short names, whose host has no dot, such as `localhost`. */
   readonly shortNames?: boolean;
-  /** Further arguments of `erl`. */
+  /** Additional arguments for `erl`. */
   readonly args?: readonly string[];
 }
 
@@ -35,12 +35,12 @@ export class ErlNode {
     });
   }
 
-  /** What it logged. */
+  /** Everything that the node has printed, except its replies. */
   get log(): string {
     return this.#log;
   }
 
-  /** Evaluates `expression` there and gives the value as text (`~0p`); it must not print anything itself. */
+  /** Evaluates `expression`, which must not print anything, and resolves to its value formatted with `~0p`. */
   eval(expression: string): Promise<string> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
@@ -63,7 +63,7 @@ export class ErlNode {
   }
 }
 
-/** Reads expressions from standard input for ever; no shell, so nothing else is printed. */
+/** Evaluates expressions from standard input until it closes. It avoids the shell, which would print prompts. */
 const LOOP = [
   'Loop = fun Loop(Bindings) ->',
   "  case io:get_line('') of",

@@ -1,4 +1,4 @@
-/** Our nodes with real Erlang nodes, through our own EPMD. Each test has its own port mapper, so they do not meet. */
+/** Tests the distribution layer against real Erlang nodes. Each test has its own built-in EPMD server for isolation. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TestContext } from 'node:test';
@@ -53,7 +53,7 @@ async function pair(
   return { js, erl: await startErlang(erl.args, erl.cookie), startJs, startErl: startErlang };
 }
 
-/** What the node above the distribution will do: answers `is_auth`, or every ping fails. */
+/** Replies to `is_auth`, which the layer above the distribution normally does. Without it, every ping fails. */
 function answerIsAuth(node: TestNode, signal: Signal): void {
   if (signal.kind !== 'sendName' || signal.name.name !== 'net_kernel') return;
   const [, from] = (signal as SendNameSignal).message as readonly [unknown, readonly [unknown, ImproperList]];
@@ -74,7 +74,7 @@ async function answering(node: TestNode, question: Promise<string>): Promise<str
   return String(answer);
 }
 
-test('erl dials and pings us; we are hidden there', options, async (t) => {
+test('an Erlang node can connect and ping, and sees the quorate node as hidden', options, async (t) => {
   const { js, erl } = await pair(t);
   assert.equal(await answering(js, erl.eval(`net_adm:ping('${JS}')`)), 'pong');
   assert.equal(await erl.eval('{nodes(), nodes(hidden)}'), `{[],['${JS}']}`);
@@ -84,14 +84,14 @@ test('erl dials and pings us; we are hidden there', options, async (t) => {
   assert.equal(await erl.eval('erlang:system_info(creation)'), String(js.peers[0]?.creation));
 });
 
-test('we dial erl; a visible node is visible there', options, async (t) => {
+test('a visible node that connects to an Erlang node is listed in nodes()', options, async (t) => {
   const { js, erl } = await pair(t, { hidden: false });
   assert.equal(await js.dist.connect(ERL), true);
   assert.equal(await erl.eval('{nodes(), nodes(hidden)}'), `{['${JS}'],[]}`);
   assert.equal(js.peers[0]?.hidden, false);
 });
 
-test('messages, large ones too, come back from an erl process as they were sent, in order', options, async (t) => {
+test('an Erlang process echoes small and large messages unchanged and in order', options, async (t) => {
   const { js, erl } = await pair(t);
   await erl.eval('register(echo, spawn(fun F() -> receive {P, M} -> P ! M, F() end end))');
   const me = js.pid(1);
@@ -103,20 +103,20 @@ test('messages, large ones too, come back from an erl process as they were sent,
   assert.deepEqual(js.messages, messages);
 });
 
-test('erl dials with another cookie: it is refused, and we say bad_cookie', options, async (t) => {
+test('an incoming Erlang node with a different cookie is rejected with bad_cookie', options, async (t) => {
   const { js, erl } = await pair(t, {}, { cookie: 'other' });
   assert.equal(await erl.eval(`net_kernel:connect_node('${JS}')`), 'false');
   assert.deepEqual(js.events, ['error bad_cookie']);
 });
 
-test('we dial with another cookie: unreachable with bad_cookie', options, async (t) => {
+test('connecting to an Erlang node with a different cookie fails with bad_cookie', options, async (t) => {
   const { js, erl } = await pair(t, {}, { cookie: 'other' });
   assert.equal(await js.dist.connect(ERL), false);
   assert.deepEqual(js.events, ['error bad_cookie', `unreachable ${ERL.name} bad_cookie`]);
   assert.equal(await erl.eval('nodes(hidden)'), '[]');
 });
 
-test('both dial at the same moment, many times: one usable connection each time', options, async (t) => {
+test('simultaneous connects with an Erlang node always result in one usable connection', options, async (t) => {
   const { js, erl } = await pair(t);
   await erl.eval('register(echo, spawn(fun F() -> receive {P, M} -> P ! M, F() end end))');
   for (let round = 0; round < 20; round++) {
@@ -141,7 +141,7 @@ test('both dial at the same moment, many times: one usable connection each time'
   );
 });
 
-test('a killed erl is down exactly once; its successor is another incarnation', options, async (t) => {
+test('a killed Erlang node is reported down once, and its successor is a new incarnation', options, async (t) => {
   const { js, erl, startErl: again } = await pair(t);
   await js.dist.connect(ERL);
   erl.kill();
@@ -154,15 +154,15 @@ test('a killed erl is down exactly once; its successor is another incarnation', 
 });
 
 test(
-  'when a node of ours comes again while erl still holds the old connection, erl takes the new one',
+  'an Erlang node replaces its old connection when a quorate node with the same name connects',
   options,
   async (t) => {
     const { js, erl, startJs } = await pair(t);
-    // erl lists a node only after it has sent the end of the handshake
+    // Erlang lists a node only after it has sent the last handshake message.
     const isListed = async (): Promise<boolean> => (await erl.eval('nodes(hidden)')) === `['${JS}']`;
     await js.dist.connect(ERL);
     await until(isListed, 'erl to list the node');
-    // The first node goes on: for erl it is an old connection not yet known to be dead.
+    // The first node keeps running, so Erlang still considers the old connection alive.
     const fresh = await startJs({ directory: addressBook(await portOf(erl)) });
     assert.equal(await fresh.dist.connect(ERL), true);
     await until(() => js.events.length === 2, 'the old connection to end');
@@ -171,11 +171,11 @@ test(
   },
 );
 
-test('erl that comes again while we still hold its old connection replaces it', options, async (t) => {
+test('a restarted Erlang node replaces its old connection that is still open', options, async (t) => {
   const { js, erl } = await pair(t);
   await js.dist.connect(ERL);
   process.kill(erl.process.pid as number, 'SIGSTOP');
-  // The stopped one still has its name at the first port mapper; the second knows only us.
+  // The paused node still holds its name at the first EPMD, so its successor uses a second EPMD.
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   t.after(() => epmd.close());
   const address = { host: '127.0.0.1', port: epmd.port };
@@ -187,7 +187,7 @@ test('erl that comes again while we still hold its old connection replaces it', 
   assert.deepEqual(js.events, [`up ${ERL.name}`, `down ${ERL.name} replaced`, `up ${ERL.name}`]);
 });
 
-test('ticks keep an idle connection with erl over several short tick times', options, async (t) => {
+test('ticks keep an idle connection to an Erlang node open for several tick times', options, async (t) => {
   const { js, erl } = await pair(t, { netTicktimeMs: 2_000 }, { args: ['-kernel', 'net_ticktime', '2'] });
   await js.dist.connect(ERL);
   const from = Date.now();
@@ -196,16 +196,16 @@ test('ticks keep an idle connection with erl over several short tick times', opt
   assert.equal(await erl.eval('nodes(hidden)'), `['${JS}']`);
 });
 
-test('an erl that stands still is given up by us after the tick time', options, async (t) => {
+test('a paused Erlang node is disconnected after the tick time', options, async (t) => {
   const { js, erl } = await pair(t, { netTicktimeMs: 1_000 });
   await js.dist.connect(ERL);
   process.kill(erl.process.pid as number, 'SIGSTOP');
   await until(() => js.events.length === 2, 'the tick time to pass');
   assert.deepEqual(js.events[1], `down ${ERL.name} net_tick_timeout`);
-  sendText(js, ERL, 'dials again and finds nobody awake');
+  sendText(js, ERL, 'reconnects to the paused node');
 });
 
-/** Finds everybody at one port, and registers nobody. */
+/** Returns a directory that resolves every name to `port` and registers nothing. */
 function addressBook(port: number): DistributionOptions['directory'] {
   return {
     register: () => Promise.resolve({ creation: 0, close: () => undefined }),

@@ -1,4 +1,4 @@
-/** Somebody without the cookie who has what two nodes said in one handshake, and says it again in another. */
+/** Tests replay attacks, in which an attacker without the cookie records one handshake and repeats it in another. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
@@ -19,7 +19,7 @@ async function knock(world: MemoryWorld, at: TestNode, name?: Uint8Array): Promi
   return peer;
 }
 
-/** Holds the name `b@h`, and has the node dial it. */
+/** Listens under the name `b@h` and makes the node `by` connect to it. */
 async function beDialled(world: MemoryWorld, by: TestNode) {
   const heard: Uint8Array[] = [];
   const connections: Connection[] = [];
@@ -39,7 +39,9 @@ async function beDialled(world: MemoryWorld, by: TestNode) {
   return { heard, say, connection };
 }
 
-/** Passes one handshake on. The challenges are the same each time, as they are for who tries often enough. */
+/**
+ * Relays and records one handshake. All challenges are equal, which simulates an attacker who retries until they are.
+ */
 async function overhear() {
   const world = new MemoryWorld();
   const randomBytes = world.env.randomBytes.bind(world.env);
@@ -58,21 +60,21 @@ async function overhear() {
   return { world, a, b, ofDialler: near.heard, ofAcceptor: far.received.slice(0, 3) };
 }
 
-test('the proof of a dialler opens no second connection, also when the challenge is the same', async () => {
+test('a replayed proof of the dialer is rejected even if the challenge is the same', async () => {
   const { world, b, ofDialler } = await overhear();
   (await knock(world, b, ofDialler[0] as Uint8Array)).message(ofDialler[1] as Uint8Array);
   await world.env.advance(10);
   assert.deepEqual([ups(b), b.events.at(-1)], [1, 'error bad_cookie']);
 });
 
-test('nor does that of who was dialled', async () => {
+test('a replayed proof of the acceptor is rejected even if the challenge is the same', async () => {
   const { world, a, ofAcceptor } = await overhear();
   await (await beDialled(world, a)).say(ofAcceptor);
   assert.equal(ups(a), 1);
   assert.ok(a.events.includes('error bad_cookie'), a.events.join());
 });
 
-test('a hello without a nonce, or of another version, gets neither challenge nor proof', async () => {
+test('a hello without a nonce or with another version gets neither a challenge nor a proof', async () => {
   const start = (version: number): Uint8Array => joinBytes('quorate', [version, 1], [5000, 4]);
   for (const hello of [start(1), start(2), joinBytes(start(2), 'short'), joinBytes(start(3), new Uint8Array(32))]) {
     const world = new MemoryWorld();
@@ -86,7 +88,7 @@ test('a hello without a nonce, or of another version, gets neither challenge nor
   }
 });
 
-test('who takes challenge after challenge and answers none is told of, once a minute', async () => {
+test('a peer that collects many challenges without answering them is reported once a minute', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h');
   const name = encodeName({ name: 'b@h', creation: 9, flags, hello: new Uint8Array(0) });
@@ -100,7 +102,7 @@ test('who takes challenge after challenge and answers none is told of, once a mi
   assert.deepEqual([await toldAfter(10), await toldAfter(500)], [1, 2]);
 });
 
-test('so is who fills the port with connections and says nothing; a probe that leaves is not', async () => {
+test('a flood of silent connections is reported, but probes that disconnect are not', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h');
   for (let i = 0; i < 500; i++) (await knock(world, a)).destroy();

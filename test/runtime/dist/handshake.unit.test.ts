@@ -1,3 +1,4 @@
+/** Tests the pure step functions of the distribution handshake. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { joinBytes } from '../../../runtime/dist/byte-fields.ts';
@@ -52,7 +53,7 @@ function failureOf(effects: readonly HandshakeEffect[]): string | undefined {
   return effects.map((effect) => (effect.kind === 'failed' ? effect.failure.code : undefined)).find(Boolean);
 }
 
-/** Runs both sides to the end; gives all effects of both. */
+/** Runs a complete handshake and returns the effects of both sides. */
 function run(dialler: HandshakeLocal, acceptor: HandshakeLocal, verdict: 'ok' | 'ok_simultaneous' | 'alive') {
   let near: DiallerState = { phase: 'status' };
   let far: AcceptorState = startAcceptor().state;
@@ -82,11 +83,11 @@ function run(dialler: HandshakeLocal, acceptor: HandshakeLocal, verdict: 'ok' | 
 }
 
 test('the digest is the MD5 of the cookie and the decimal challenge', () => {
-  // md5("cookie123")
+  // The expected value is md5("cookie123").
   assert.equal(Buffer.from(challengeDigest('cookie', 123)).toString('hex'), '538d8614340a769da7ef34a8d2e0938a');
 });
 
-test('digests are compared as a whole', () => {
+test('digests are equal only if their lengths and all of their bytes match', () => {
   const digest = challengeDigest('x', 1);
   const other = digest.slice();
   assert.equal(sameDigest(digest, other), true);
@@ -97,7 +98,7 @@ test('digests are compared as a whole', () => {
 });
 
 for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
-  test(`two nodes with one cookie prove themselves to each other after the status ${verdict}`, () => {
+  test(`two nodes with the same cookie authenticate each other after the status ${verdict}`, () => {
     const effects = run(ours('a@h'), { ...ours('b@h'), flags: FLAG_B | MANDATORY | 8n }, verdict);
     const proved = (side: readonly HandshakeEffect[]) => side.flatMap((e) => (e.kind === 'proved' ? [e.peer] : []));
     assert.deepEqual(proved(effects.dialler), [{ name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: HELLO }]);
@@ -106,14 +107,14 @@ for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
   });
 }
 
-test('with another cookie the acceptor says nothing more and fails', () => {
+test('with different cookies the acceptor fails and neither side is authenticated', () => {
   const effects = run(ours('a@h', 'wrong'), ours('b@h'), 'ok');
   assert.equal(failureOf(effects.acceptor), 'bad_cookie');
   assert.equal(effects.acceptor.filter((effect) => effect.kind === 'proved').length, 0);
   assert.equal(effects.dialler.filter((effect) => effect.kind === 'proved').length, 0);
 });
 
-test('a dialler refuses an acceptor that does not prove the cookie', () => {
+test('a dialer rejects an acceptor that does not prove the cookie', () => {
   const step = stepDialler(
     { phase: 'ack', peer: b, digest: challengeDigest('secret', 11) },
     encodeAck(challengeDigest('wrong', 11)),
@@ -124,23 +125,23 @@ test('a dialler refuses an acceptor that does not prove the cookie', () => {
   assert.equal(failureOf(step.effects), 'bad_cookie');
 });
 
-test('a node without a mandatory flag is told not_allowed', () => {
+test('a dialer without a mandatory flag gets not_allowed', () => {
   const step = stepAcceptor({ phase: 'name' }, encodeName(local('a@h', 'secret', FLAG_A)), b, 22);
   assert.deepEqual(sent(step.effects), [encodeStatus('not_allowed')]);
   assert.equal(failureOf(step.effects), 'missing_flags');
 });
 
-test('a dialler gives up an acceptor without a mandatory flag', () => {
+test('a dialer rejects an acceptor without a mandatory flag', () => {
   const challenge = encodeChallenge({ ...local('b@h', 'secret', FLAG_A), challenge: 22 });
   assert.equal(failureOf(stepDialler({ phase: 'challenge' }, challenge, a, 'b@h', 11).effects), 'missing_flags');
 });
 
-test('a node that wants its name from us is told not_allowed', () => {
+test('a node that requests a dynamic name gets not_allowed', () => {
   const step = stepAcceptor({ phase: 'name' }, encodeName({ ...local('h'), flags: (1n << 33n) | MANDATORY }), b, 22);
   assert.deepEqual(sent(step.effects), [encodeStatus('not_allowed')]);
 });
 
-test('names that are none are refused without an answer', () => {
+test('invalid node names are rejected without a reply', () => {
   for (const name of ['noat', '@x', 'x@', 'a@b@c', 'a b@h', '\u00e4@h', '']) {
     const step = stepAcceptor({ phase: 'name' }, encodeName(local(name)), b, 22);
     assert.equal(failureOf(step.effects), 'bad_name', name);
@@ -148,38 +149,38 @@ test('names that are none are refused without an answer', () => {
   }
 });
 
-test('the node at the address must be the one that was dialled', () => {
+test('a dialer rejects an acceptor with a name other than the one that it dialed', () => {
   const challenge = encodeChallenge({ ...local('c@h'), challenge: 22 });
   assert.equal(failureOf(stepDialler({ phase: 'challenge' }, challenge, a, 'b@h', 11).effects), 'bad_name');
 });
 
-test('nok makes the dialler wait instead of fail', () => {
+test('the status nok makes the dialer wait instead of fail', () => {
   const step = stepDialler({ phase: 'status' }, encodeStatus('nok'), a, 'b@h', 11);
   assert.deepEqual(step.effects, [{ kind: 'yield' }]);
 });
 
-test('alive is answered with true, and an acceptor that hears false gives way', () => {
+test('a dialer answers the status alive with true, and an acceptor abandons the handshake on false', () => {
   const step = stepDialler({ phase: 'status' }, encodeStatus('alive'), a, 'b@h', 11);
   assert.deepEqual(sent(step.effects), [encodeStatus('true')]);
   const waiting = { phase: 'stillAlive', claim: a } as const;
   assert.deepEqual(stepAcceptor(waiting, encodeStatus('false'), b, 22).effects, [{ kind: 'outdone' }]);
 });
 
-test('not_allowed, named: and unknown statuses end the dialler', () => {
+test('a dialer fails on the status not_allowed and on an unsupported status', () => {
   const named = new Uint8Array([0x73, ...Buffer.from('named:\0\x03a@h')]);
   assert.equal(failureOf(stepDialler({ phase: 'status' }, named, a, 'b@h', 1).effects), 'bad_handshake');
   const refused = stepDialler({ phase: 'status' }, encodeStatus('not_allowed'), a, 'b@h', 1);
   assert.equal(failureOf(refused.effects), 'refused_by_peer');
 });
 
-test('bytes behind the name are the hello; without them it is empty', () => {
+test('the hello consists of the bytes after the name, and is empty if there are none', () => {
   assert.deepEqual(parseName(encodeName(a))?.hello, new Uint8Array([1, 2, 3]));
   const plain = encodeChallenge({ ...a, hello: new Uint8Array(0), challenge: 5 });
   assert.deepEqual(parseChallenge(plain)?.hello, new Uint8Array(0));
   assert.equal(parseChallenge(plain)?.challenge, 5);
 });
 
-test('every message out of turn, cut short or of the old kind ends the handshake', () => {
+test('an unexpected, truncated or legacy message fails the handshake', () => {
   const messages = [
     new Uint8Array(0),
     new Uint8Array([0x6e, 0, 5, 0, 0, 0, 0]),
@@ -199,12 +200,12 @@ test('every message out of turn, cut short or of the old kind ends the handshake
   }
 });
 
-/** As a node of our kind. */
+/** Like `local`, but with the hello of a quorate node. */
 function ours(name: string, cookie = 'secret'): HandshakeLocal {
   return { ...local(name, cookie), hello: HELLO };
 }
 
-test('nodes of our kind prove the cookie for these names, challenges and roles, and for no others', () => {
+test('the proof between quorate nodes is bound to their names, challenges and roles', () => {
   const effects = run(ours('a@h'), ours('b@h'), 'ok');
   assert.equal(effects.dialler.at(-1)?.kind, 'proved');
   const [, reply = new Uint8Array(0)] = sent(effects.dialler);
@@ -228,7 +229,7 @@ test('nodes of our kind prove the cookie for these names, challenges and roles, 
   }
 });
 
-test('a reserved name without our hello is refused, by who dials it before any proof', () => {
+test('a reserved name without a quorate hello is rejected before any proof is sent', () => {
   const wary = { ...ours('b@h'), isReserved: (name: string) => name === 'a@h' };
   const claimed = stepAcceptor({ phase: 'name' }, encodeName(a), wary, 22);
   assert.equal(failureOf(claimed.effects), 'reserved_name');
@@ -240,7 +241,7 @@ test('a reserved name without our hello is refused, by who dials it before any p
   assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(local('c@h')), wary, 22).effects), undefined);
 });
 
-test("a challenge that a node of ours may have given out does not get OTP's proof", () => {
+test('a dialer sends no OTP digest for a challenge that a quorate node may have issued', () => {
   const effectsOf = (challenge: number, hello: Uint8Array): unknown =>
     stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, hello, challenge }), b, 'a@h', 11).effects.map(
       ({ kind }) => kind,
@@ -251,7 +252,7 @@ test("a challenge that a node of ours may have given out does not get OTP's proo
 });
 
 for (const side of ['dialler', 'acceptor'] as const) {
-  test(`the ${side} refuses OTP's proof under a name that was reserved during the handshake`, () => {
+  test(`the ${side} rejects an OTP digest for a name that was reserved during the handshake`, () => {
     const wary = { ...b, isReserved: () => true };
     const digest = challengeDigest('secret', asOwnChallenge(22));
     const { effects } =

@@ -1,6 +1,6 @@
 /**
- * Somebody without the cookie who registered a name that nodes dial while nobody held it. He has what the nodes tell
- * him: the challenge of one, to be answered by another, or by the same.
+ * Tests reflection and relay attacks. An attacker without the cookie registers an unused name that nodes dial. It then
+ * obtains a challenge from one node, and tries to make that node or another node answer it.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -24,7 +24,9 @@ import { RawPeer } from './raw-peer.ts';
 const HELD = 'n3@h';
 const NO_HELLO = new Uint8Array(0);
 
-/** Holds the name: answers who dials it with that challenge, and gives the digest that comes back, or null. */
+/**
+ * Impersonates `HELD` and sends `challenge` to each dialer. Collects the digests, with null for a closed connection.
+ */
 async function holdName(world: MemoryWorld, challenge: () => number, hello: Uint8Array) {
   const digests: (Uint8Array | null)[] = [];
   const listener = await world.network.transport().listen({ host: '127.0.0.1', port: 0 }, (connection) => {
@@ -51,7 +53,7 @@ async function holdName(world: MemoryWorld, challenge: () => number, hello: Uint
   return digests;
 }
 
-/** Has `dialler` answer the challenge of `target`, and answers `target` with that. */
+/** Makes `dialer` answer the challenge of `target`, and relays the answer. Returns whether the attacker got in. */
 async function passOn(world: MemoryWorld, dialler: TestNode, target: TestNode, hello: Uint8Array): Promise<boolean> {
   let challenge = 0;
   const digests = await holdName(world, () => challenge, hello);
@@ -64,20 +66,20 @@ async function passOn(world: MemoryWorld, dialler: TestNode, target: TestNode, h
   ({ challenge } = given);
   void dialler.dist.connect(nameAtom(HELD));
   await world.env.advance(10);
-  assert.equal(digests.length > 0, true, 'the name was dialled');
+  assert.equal(digests.length > 0, true, 'the name was dialed');
   thief.message(encodeReply(1, digests[0] ?? new Uint8Array(16)));
   await world.env.advance(10);
   return target.events.includes('up thief@h');
 }
 
-test('the challenge of a node, sent back to it, is not answered', async () => {
+test('a node does not answer its own reflected challenge', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h');
   assert.equal(await passOn(world, a, a, NO_HELLO), false);
   assert.ok(a.events.includes('error reflected_challenge'), a.events.join());
 });
 
-test('the challenge of one node is not answered by another that dials a reserved name', async () => {
+test('a node that dials a reserved name does not answer a challenge relayed from another node', async () => {
   for (const hello of [NO_HELLO, joinBytes(helloOf(5000), new Uint8Array(NONCE_BYTES))]) {
     const world = new MemoryWorld();
     const [a, b] = [await world.start('a@h'), await world.start('b@h')];
@@ -86,7 +88,7 @@ test('the challenge of one node is not answered by another that dials a reserved
   }
 });
 
-test('a name that a node of ours had is reserved for who dials it again', async () => {
+test('a name becomes reserved once a quorate node has connected under it', async () => {
   const world = new MemoryWorld();
   const [a, b, c] = [await world.start('a@h'), await world.start('b@h'), await world.start(HELD)];
   assert.equal(await connected(world, a, c), true);
@@ -97,7 +99,7 @@ test('a name that a node of ours had is reserved for who dials it again', async 
   assert.ok(a.events.includes('error reserved_name'), a.events.join());
 });
 
-test('nor is it answered for a name that an Erlang node may have, although any other challenge is', async () => {
+test('a node that dials a possible Erlang node answers any challenge except one relayed from a quorate node', async () => {
   const world = new MemoryWorld();
   const [a, b] = [await world.start('a@h'), await world.start('b@h')];
   assert.equal(await passOn(world, a, b, NO_HELLO), false);
@@ -107,7 +109,7 @@ test('nor is it answered for a name that an Erlang node may have, although any o
   assert.deepEqual(digests[0], challengeDigest('C', 7));
 });
 
-test('nor is the rest of it by a node whose cookie is longer by its first digits', async () => {
+test('a node does not answer a suffix of a relayed challenge whose prefix is at the end of its cookie', async () => {
   const whole = String(asOwnChallenge(12_345));
   for (const digits of [1, 2, 5]) {
     const world = new MemoryWorld();
@@ -119,7 +121,7 @@ test('nor is the rest of it by a node whose cookie is longer by its first digits
   }
 });
 
-test('reserving a name ends the connection of who uses it without proof, and leaves nodes of ours alone', async () => {
+test('reserving a name disconnects a non-quorate peer with that name, but not a quorate peer', async () => {
   const world = new MemoryWorld();
   const [a, b] = [await world.start('a@h'), await world.start('b@h')];
   assert.equal(await connected(world, a, b), true);

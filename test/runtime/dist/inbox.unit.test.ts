@@ -1,3 +1,4 @@
+/** Tests how the inbox turns frames into signals, including its cache of control messages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { completeSignal, signalPayload, writeControl } from '../../../runtime/codec/control.ts';
@@ -33,7 +34,7 @@ function collect(fragments: boolean): { readonly inbox: Inbox; readonly lines: s
   return { inbox, lines };
 }
 
-test('repeated sends, interleaved between many pairs whose numbers collide, keep their sender and receiver', () => {
+test('interleaved sends between pids with colliding numbers keep their sender and receiver', () => {
   const { inbox, lines } = collect(true);
   const expected: string[] = [];
   for (let round = 0; round < 3; round++) {
@@ -51,7 +52,7 @@ test('repeated sends, interleaved between many pairs whose numbers collide, keep
   assert.deepEqual(lines, expected);
 });
 
-test('a repeated send without its payload is as wrong as the first', () => {
+test('a truncated send is rejected even if its control message is cached', () => {
   const { inbox, lines } = collect(true);
   const whole = sendFrame([131, 68, 0], makePid(X, 7, 0, 1), makePid(X, 7, 0, 2), 5);
   inbox.take(whole);
@@ -61,7 +62,7 @@ test('a repeated send without its payload is as wrong as the first', () => {
   assert.equal(lines.length, 2);
 });
 
-test('frames without a header carry versions, first and repeated', () => {
+test('frames without a distribution header need version bytes, even if the control message is cached', () => {
   const { inbox, lines } = collect(false);
   const from = makePid(X, 7, 0, 1);
   for (let i = 0; i < 3; i++) inbox.take(sendFrame([112, 131], from, from, i, true));
@@ -79,7 +80,7 @@ test('frames without a header carry versions, first and repeated', () => {
   );
 });
 
-test('a node speaks for its own processes only, whatever it sends', () => {
+test('a peer cannot send any kind of signal on behalf of another node', () => {
   const [own, other] = [makePid(X, 7, 0, 1), makePid(nameAtom('y@h'), 7, 0, 1)];
   const to = makePid(nameAtom('b@h'), 7, 0, 2);
   const ref = new Ref(nameAtom('b@h'), 7, 1, 2, 3);
@@ -121,7 +122,7 @@ test('a node speaks for its own processes only, whatever it sends', () => {
   }
 });
 
-test('a control message that comes again is a signal of its own: none is kept with its message in it', () => {
+test('a cached control message yields a new signal each time and does not retain the payload', () => {
   const signals: Signal[] = [];
   const options = { node: X, fragments: true, bytesMax: 1e6, atoms: new AtomBudget() };
   const inbox = new Inbox(options, (pending) => {

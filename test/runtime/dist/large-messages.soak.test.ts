@@ -1,4 +1,4 @@
-/** Messages of 64 MB, and the small ones beside them: on other connections of both nodes, and on the same one. */
+/** Tests the latency of small messages while 64 MB messages are sent, on the same connection and on others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,16 +10,14 @@ import { SYSTEM_THREADS } from '../../kit/soak.ts';
 const COUNT = 4;
 const BYTES = 64 * 1_048_576;
 const RECEIVER = 'receiver@127.0.0.1';
-/** To encode, copy and hand over 64 MB at once holds up a thread for a while; most messages do not meet that. */
+/** The limit on the worst latency. Encoding and copying 64 MB blocks a thread, but delays only a few messages. */
 const SLOWEST_MS = 8_000;
 const MEDIAN_MS = 400;
-/**
- * Both are longer on a machine with much else to do: by so many times what a small message takes without large ones.
- */
+/** To allow for a busy machine, both limits grow by this multiple of the median latency without large messages. */
 const TIMES_ALONE = 20;
 
 for (const threads of SYSTEM_THREADS) {
-  test(`64 MB messages do not block small ones, threads ${threads}`, async (t) => {
+  test(`messages of 64 MB do not block small messages (threads: ${threads})`, async (t) => {
     const sender = await startVictim(t, { threads });
     await startVictim(t, { threads, name: RECEIVER }, sender.epmdPort);
     const node = await startGood(t, sender);
@@ -69,7 +67,7 @@ for (const threads of SYSTEM_THREADS) {
   });
 }
 
-test('large messages of many senders at once are more than a node puts together at a time, and all arrive', async (t) => {
+test('concurrent large messages all arrive even if together they exceed the reassembly limit', async (t) => {
   const port = await freePort();
   const limits = { frameBytesMax: 2_097_152 };
   const start = async (name: string): Promise<LocalNode> => {

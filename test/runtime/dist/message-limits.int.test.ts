@@ -1,4 +1,4 @@
-/** What a peer may only just send ends no thread, wherever the node itself wraps it, reports it, or hands it on. */
+/** Tests that a term at the decoder's limits crashes no thread when the node wraps, logs or forwards it. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
@@ -20,7 +20,7 @@ function nested(levels: number, inner: unknown = 1): unknown {
   return Array.from({ length: levels }).reduce((one) => tuple(one), inner);
 }
 
-/** Which has captured the term that these bytes are. */
+/** Returns a fun whose free variable is the encoded term `captured`. */
 function funOf(captured: Uint8Array): Fun {
   const parts = [atom('m'), 0, 0, new Pid(atom('far@h'), 1, 0, 4)].map(bytesOf);
   const bytes = Buffer.concat([new Uint8Array(30), ...parts, captured]);
@@ -30,7 +30,7 @@ function funOf(captured: Uint8Array): Fun {
   return new Fun(bytes);
 }
 
-/** `{'$js', Kind, Content}`, which no encoder of ours writes so. */
+/** Encodes `{'$js', Kind, Content}` by hand, so that the content can be invalid. */
 function form(kind: string, content: Uint8Array): Uint8Array {
   return Buffer.concat([Buffer.from([104, 3]), bytesOf(atom('$js')), bytesOf(atom(kind)), content]);
 }
@@ -39,15 +39,15 @@ const listBefore = bytesOf(new ImproperList([1], 2)).subarray(0, -2);
 
 const TERMS: Readonly<Record<string, unknown>> = {
   'the deepest term': nested(DEPTH_MAX),
-  'one that is nearly as deep': nested(DEPTH_MAX - 1),
-  'a deep fun, far down': nested(DEPTH_MAX - 2, funOf(bytesOf(nested(250)))),
-  'a fun that would be read otherwise from a thread': funOf(
+  'a term one level below the depth limit': nested(DEPTH_MAX - 1),
+  'a deep fun inside a deep tuple': nested(DEPTH_MAX - 2, funOf(bytesOf(nested(250)))),
+  'a fun that threads and peers would decode differently': funOf(
     form('set', Buffer.concat([listBefore, form('local', bytesOf([]))])),
   ),
-  'half a character in a regexp, at the bottom of a key': new Map([[nested(KEY_DEPTH_MAX, new RegExp('\ud800')), 1]]),
-  'an invalid date, at the bottom of a key': new Map([[nested(KEY_DEPTH_MAX, new Date(NaN)), 1]]),
-  'as much of a pattern as may come at once': new RegExp('x'.repeat(4000)),
-  'text like a very long line of a stack': `\n at ${' ('.repeat(300_000)}`,
+  'a regexp with a lone surrogate in the deepest key': new Map([[nested(KEY_DEPTH_MAX, new RegExp('\ud800')), 1]]),
+  'an invalid date in the deepest key': new Map([[nested(KEY_DEPTH_MAX, new Date(NaN)), 1]]),
+  'a regexp near the size limit': new RegExp('x'.repeat(4000)),
+  'a string that resembles a very long stack frame': `\n at ${' ('.repeat(300_000)}`,
 };
 
 const log = new LogRecorder();
@@ -62,7 +62,7 @@ before(async () => {
 after(() => Promise.all([node.stop(), peer.stop()]));
 
 for (const [what, term] of Object.entries(TERMS)) {
-  test(`${what} is looked at in a mailbox, thrown on a worker thread, reported, and told to another thread`, () =>
+  test(`an extreme term can be inspected, thrown on a worker thread, logged and sent to another thread: ${what}`, () =>
     node.run(async (self) => {
       log.entries.length = 0;
       const pid = await self.spawn(placed, 'throwMessage', [], { thread: 2 });
@@ -76,7 +76,7 @@ for (const [what, term] of Object.entries(TERMS)) {
     }));
 }
 
-test('a term that one thread wrote and the next cannot read costs that term, and is logged', (t) =>
+test('a term that the receiving thread cannot decode is logged, and later messages still arrive', (t) =>
   node.run(async (self) => {
     const pid = await self.spawn(placed, 'echo', [self.pid], { thread: 2 });
     const ended = await self.spawn(placed, 'exitWith', [], { thread: 2 });
@@ -93,7 +93,7 @@ test('a term that one thread wrote and the next cannot read costs that term, and
     assert.ok(log.has('signal_failed', { stack: /a fault of the codec/ }), log.describe());
   }));
 
-test('the key of a term of millions of parts fits a small heap', () => {
+test('computing the key of a term with millions of elements fits in a small heap', () => {
   const keys = new URL('../../../runtime/term/map-keys.js', import.meta.url).href;
   const code = `import { termKey } from '${keys}'; termKey(Array(100).fill(Array(50_000).fill(200)));`;
   execFileSync(process.execPath, ['--max-old-space-size=100', '--input-type=module', '-e', code], { stdio: 'ignore' });

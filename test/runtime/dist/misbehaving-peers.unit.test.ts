@@ -1,4 +1,4 @@
-/** Peers that do not behave: each loses its own connection, and nobody else notices. */
+/** Tests that a misbehaving peer loses its own connection and affects no other peer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TermWriter } from '../../../runtime/codec/term-writer.ts';
@@ -18,7 +18,7 @@ function dial(world: MemoryWorld, target: TestNode, onOpen?: (peer: RawPeer) => 
   return new RawPeer(world.network.transport(), { host: '127.0.0.1', port: target.dist.port }, onOpen);
 }
 
-/** A peer by hand that has come through the handshake. */
+/** Connects a raw peer and completes the handshake. */
 async function proved(world: MemoryWorld, target: TestNode, name: string): Promise<RawPeer> {
   const peer = dial(world, target, (raw) => raw.name(name));
   await world.env.advance(10);
@@ -38,7 +38,7 @@ function frameOf(signal: Signal, payload?: unknown): Uint8Array {
   return writer.copy();
 }
 
-test('a connection that says nothing is closed after seven seconds, not before', async () => {
+test('a silent connection is closed after seven seconds, and not before', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const peer = dial(world, b);
@@ -48,7 +48,7 @@ test('a connection that says nothing is closed after seven seconds, not before',
   assert.equal(peer.closed, 'closed');
 });
 
-test('at every step the seven seconds start anew, and run out', async () => {
+test('the handshake timeout of seven seconds restarts at every step', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const peer = dial(world, b);
@@ -61,7 +61,7 @@ test('at every step the seven seconds start anew, and run out', async () => {
   assert.deepEqual(b.events, []);
 });
 
-test('bytes that make no whole message do not count as progress', async () => {
+test('an incomplete message does not restart the handshake timeout', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const peer = dial(world, b, (raw) => raw.write(new Uint8Array([1, 0])));
@@ -72,7 +72,7 @@ test('bytes that make no whole message do not count as progress', async () => {
   assert.equal(peer.closed, 'closed');
 });
 
-test('only so many handshakes at a time: the oldest goes, connections that are up stay', async () => {
+test('at handshakesMax the oldest handshake is closed, and established connections stay open', async () => {
   const world = new MemoryWorld();
   const b = await node(world, 'b@h', { handshakesMax: 4 });
   const good = await proved(world, b, 'good@h');
@@ -88,7 +88,7 @@ test('only so many handshakes at a time: the oldest goes, connections that are u
   assert.equal(good.closed, null);
 });
 
-test('while many are half open, a real node still gets in', async () => {
+test('a legitimate node can connect while many handshakes are pending', async () => {
   const world = new MemoryWorld();
   const [a, b] = [await node(world, 'a@h'), await node(world, 'b@h', { handshakesMax: 4 })];
   for (let i = 0; i < 10; i++) dial(world, b);
@@ -97,7 +97,7 @@ test('while many are half open, a real node still gets in', async () => {
   assert.deepEqual(b.messages, ['hello']);
 });
 
-test('connections that say nothing do not push out one that is slow to answer', async () => {
+test('silent connections do not evict a slow peer that has already sent its name', async () => {
   const world = new MemoryWorld();
   const b = await node(world, 'b@h', { handshakesMax: 4 });
   const far = dial(world, b, (raw) => raw.name('far@h'));
@@ -107,7 +107,7 @@ test('connections that say nothing do not push out one that is slow to answer', 
   assert.equal(far.closed, null);
 });
 
-test('garbage, a handshake message that is too long, and the old handshake are closed at once', async () => {
+test('garbage, an oversized handshake message and the legacy handshake close the connection at once', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const pokes = [
@@ -123,7 +123,7 @@ test('garbage, a handshake message that is too long, and the old handshake are c
   }
 });
 
-test('random bytes never bring anything up', async () => {
+test('random bytes never establish a connection', async () => {
   const world = new MemoryWorld(7);
   const b = await node(world);
   for (let i = 0; i < 200; i++) {
@@ -137,7 +137,7 @@ test('random bytes never bring anything up', async () => {
   );
 });
 
-test('frames may come glued to the proof of the cookie', async () => {
+test('frames can arrive in the same chunk as the proof of the cookie', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const peer = dial(world, b, (raw) => raw.name('x@h'));
@@ -152,7 +152,7 @@ test('frames may come glued to the proof of the cookie', async () => {
   assert.deepEqual(b.messages, ['glued']);
 });
 
-test('a name that is connected: without the cookie nothing changes, with it down comes before up', async () => {
+test('a connection is replaced only by a peer that proves the cookie, and down is reported before up', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const old = await proved(world, b, 'x@h');
@@ -169,7 +169,7 @@ test('a name that is connected: without the cookie nothing changes, with it down
   await world.env.advance(10);
   fresh.status('true');
   await world.env.advance(10);
-  assert.equal(old.closed, null, 'the old one stays until the proof');
+  assert.equal(old.closed, null, 'the old connection stays open until the proof');
   fresh.reply('C');
   await world.env.advance(10);
   assert.equal(old.closed, 'closed');
@@ -177,7 +177,7 @@ test('a name that is connected: without the cookie nothing changes, with it down
   assert.deepEqual(b.events, ['up x@h', 'error bad_cookie', 'down x@h replaced', 'up x@h']);
 });
 
-test('who answers false to alive is let go', async () => {
+test('a peer that answers the status alive with false is disconnected', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   await proved(world, b, 'x@h');
@@ -189,7 +189,7 @@ test('who answers false to alive is let go', async () => {
   assert.deepEqual(b.events, ['up x@h']);
 });
 
-test('somebody who claims a name without the cookie delays dialling the real one by a second at most', async () => {
+test('an impostor without the cookie delays the connection to the real node by at most a second', async () => {
   const world = new MemoryWorld();
   const [a, b] = [await node(world, 'a@h'), await node(world, 'b@h')];
   dial(world, b, (raw) => raw.name('a@h'));
@@ -199,7 +199,7 @@ test('somebody who claims a name without the cookie delays dialling the real one
   assert.deepEqual(a.messages, ['hello']);
 });
 
-test('mandatory flags, names from us, and our own name: not_allowed', async () => {
+test('a peer gets not_allowed if it lacks mandatory flags, requests a dynamic name or uses the local name', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const cases: readonly (readonly [string, bigint?])[] = [['x@h', 0n], ['h', (1n << 33n) | 0xd07df7fbcn], ['b@h']];
@@ -211,23 +211,23 @@ test('mandatory flags, names from us, and our own name: not_allowed', async () =
   }
 });
 
-test('after the handshake a frame that is wrong ends its connection and no other', async () => {
+test('an invalid frame after the handshake closes only its own connection', async () => {
   const other = nameAtom('other@h');
   const from = makePid(nameAtom('x@h'), 99, 0, 1);
   const stranger = makePid(other, 99, 0, 1);
   const to = makePid(nameAtom('b@h'), 99, 0, 1);
   const frames: Readonly<Record<string, Uint8Array>> = {
     'unknown header': new Uint8Array([131, 1, 2, 3]),
-    'header that was not agreed': new Uint8Array([112, 131, 104, 0]),
+    'header that was not negotiated': new Uint8Array([112, 131, 104, 0]),
     'atom cache': new Uint8Array([131, 68, 1, 104, 0]),
     'no control tuple': new Uint8Array([131, 68, 0, 97, 1]),
     'unknown op': new Uint8Array([131, 68, 0, 104, 2, 97, 99, 97, 1]),
-    'payload that is missing': frameOf({ kind: 'send', from, to, message: null }),
-    'payload that is no term': Buffer.concat([frameOf({ kind: 'send', from, to, message: null }), new Uint8Array([7])]),
-    'link for somebody else': frameOf({ kind: 'link', from: stranger, to }),
-    'part that never began': new Uint8Array([131, 70, ...new Uint8Array(15), 1, 5]),
-    'part cut short': new Uint8Array([131, 69, 0, 0]),
-    'part number 0': new Uint8Array([131, 69, ...new Uint8Array(16), 0]),
+    'missing payload': frameOf({ kind: 'send', from, to, message: null }),
+    'invalid payload': Buffer.concat([frameOf({ kind: 'send', from, to, message: null }), new Uint8Array([7])]),
+    'link from another node': frameOf({ kind: 'link', from: stranger, to }),
+    'fragment of an unknown message': new Uint8Array([131, 70, ...new Uint8Array(15), 1, 5]),
+    'truncated fragment': new Uint8Array([131, 69, 0, 0]),
+    'fragment id 0': new Uint8Array([131, 69, ...new Uint8Array(16), 0]),
   };
   for (const [label, frame] of Object.entries(frames)) {
     const world = new MemoryWorld();
@@ -242,7 +242,7 @@ test('after the handshake a frame that is wrong ends its connection and no other
   }
 });
 
-test('a well-formed frame of the same shape keeps the connection', async () => {
+test('control: well-formed link and send frames keep the connection open', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
   const peer = await proved(world, b, 'x@h');
@@ -257,7 +257,7 @@ test('a well-formed frame of the same shape keeps the connection', async () => {
   );
 });
 
-test('a frame, or parts together, over the limit end the connection before they are held', async () => {
+test('a frame or a fragmented message over the size limit closes the connection before it is buffered', async () => {
   const world = new MemoryWorld();
   const b = await node(world, 'b@h', { frameBytesMax: 100_000 });
   const one = await proved(world, b, 'one@h');
@@ -277,7 +277,7 @@ test('a frame, or parts together, over the limit end the connection before they 
   assert.equal(two.closed, 'closed');
 });
 
-test('a connection on which nothing is sent gets a tick every quarter of the tick time', async () => {
+test('an idle connection gets a tick every quarter of the tick time', async () => {
   const world = new MemoryWorld();
   const b = await node(world, 'b@h', { netTicktimeMs: 4_000 });
   const peer = await proved(world, b, 'x@h');
@@ -289,9 +289,9 @@ test('a connection on which nothing is sent gets a tick every quarter of the tic
   assert.ok(ticks >= 11 && ticks <= 12, `${ticks} ticks in three tick times`);
 });
 
-test('what nobody foresaw, in either direction, costs that connection and no more', async () => {
+test('an unexpected error while receiving or sending closes only the affected connection', async () => {
   const world = new MemoryWorld();
-  const b = await node(world, 'b@h', { onSignal: () => assert.fail('not foreseen') });
+  const b = await node(world, 'b@h', { onSignal: () => assert.fail('an unexpected error') });
   const [first, second] = [await proved(world, b, 'x@h'), await proved(world, b, 'y@h')];
   first.frame(frameOf({ kind: 'link', from: makePid(nameAtom('x@h'), 99, 0, 1), to: b.pid(1) }));
   await world.env.advance(10);

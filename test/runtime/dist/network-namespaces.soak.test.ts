@@ -1,6 +1,6 @@
 /**
- * Nodes on hosts of their own - network namespaces, with nothing of Erlang in them - that were told no more than their
- * names: they find each other through the EPMD that they serve themselves.
+ * Tests nodes on separate hosts, simulated by network namespaces without Erlang. The nodes know only each other's
+ * names, and find each other through the built-in EPMD server.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,18 +17,18 @@ const PATIENCE_MS = 90_000;
 const HOST_PROGRAM = testProgram('fixtures/host-program.js');
 
 const skip = skipWithoutNamespaces();
-/** Its first argument takes the place of the machine's file of hosts for the command in the others. */
+/** A shell script that mounts its first argument over /etc/hosts and runs the remaining arguments as a command. */
 const WITH_HOSTS = 'mount --bind "$1" /etc/hosts && shift && exec "$@"';
 
 interface Hosts {
-  /** Runs `node ...args` on that host. */
+  /** Runs `node ...args` on the host with the given number. */
   start(number: number, ...args: readonly string[]): Program;
   readonly folder: string;
   readonly network: NamespaceNetwork;
   address(number: number): string;
 }
 
-/** The folder goes when nobody writes there any more. */
+/** Kills the OS processes, and removes the directory once they can no longer write to it. */
 async function endIn(folder: string, programs: readonly Program[]): Promise<void> {
   for (const program of programs) program.kill();
   await Promise.all(programs.map((program) => program.ended()));
@@ -41,7 +41,7 @@ async function openHosts(t: TestContext, numbers: readonly number[]): Promise<Ho
   const programs: Program[] = [];
   t.after(async () => {
     await endIn(folder, programs);
-    // A namespace lasts as long as a program in it.
+    // Close the network last, because a namespace exists for as long as an OS process runs in it.
     await network.close();
   });
   return {
@@ -57,7 +57,7 @@ async function openHosts(t: TestContext, numbers: readonly number[]): Promise<Ho
   };
 }
 
-test('three hosts form a cluster, by startQuorate and by the command', { skip }, async (t) => {
+test('three hosts form a cluster through startQuorate and the CLI', { skip }, async (t) => {
   const hosts = await openHosts(t, [1, 2, 3]);
   const names = [1, 2, 3].map((number) => `n${number}@${hosts.address(number)}`);
   const run = (number: number): Program =>
@@ -70,38 +70,42 @@ test('three hosts form a cluster, by startQuorate and by the command', { skip },
   assert.equal(await third.ended(), 0, third.output());
 });
 
-test('with one fixed port three hosts need no other, and a host that appears later is found', { skip }, async (t) => {
-  const hosts = await openHosts(t, [1, 2, 3]);
-  const names = [1, 2, 3].map((number) => `app@${hosts.address(number)}`);
-  const shared = ['--cookie', 'secret', '--port', '7000', '--no-epmd', '--wait', '60000'];
-  const peers = ['--peers', names.slice(0, 2).join(','), '--cluster-size', '3'];
-  const start = (number: number, ...more: readonly string[]): Program =>
-    hosts.start(number, COMMAND, 'node', String(number), '--name', names[number - 1] as string, ...shared, ...more);
-  const first = start(1, ...peers, '--no-repl');
-  const second = start(2, ...peers, '--eval', "console.log(await put('apple', 1)); await new Promise(() => {})");
-  await second.printed(/^\{ ok: true/m, PATIENCE_MS);
-  // knows nobody but a name that has the address of the first
-  const found = `dns:${hosts.address(1)}`;
-  const third = start(3, '--cluster-size', '3', '--peers', found, '--eval', "await get('apple')");
-  await third.printed(/^\{ ok: true, value: 1 \}$/m, PATIENCE_MS);
-  // nobody answers where names are looked up
-  const asked = hosts.start(2, ...EVAL, ASK_EPMD, hosts.address(1));
-  await asked.ended();
-  assert.match(asked.output(), /names "ECONNREFUSED"/);
-  const status = hosts.start(
-    2,
-    COMMAND,
-    'status',
-    '--name',
-    names[0] as string,
-    '--port',
-    '7000',
-    '--cookie',
-    'secret',
-  );
-  assert.equal(await status.ended(), 0, status.output());
-  for (const program of [first, second]) program.kill();
-});
+test(
+  'three hosts need only one fixed port, and a host that starts later discovers the cluster',
+  { skip },
+  async (t) => {
+    const hosts = await openHosts(t, [1, 2, 3]);
+    const names = [1, 2, 3].map((number) => `app@${hosts.address(number)}`);
+    const shared = ['--cookie', 'secret', '--port', '7000', '--no-epmd', '--wait', '60000'];
+    const peers = ['--peers', names.slice(0, 2).join(','), '--cluster-size', '3'];
+    const start = (number: number, ...more: readonly string[]): Program =>
+      hosts.start(number, COMMAND, 'node', String(number), '--name', names[number - 1] as string, ...shared, ...more);
+    const first = start(1, ...peers, '--no-repl');
+    const second = start(2, ...peers, '--eval', "console.log(await put('apple', 1)); await new Promise(() => {})");
+    await second.printed(/^\{ ok: true/m, PATIENCE_MS);
+    // The third node knows only a DNS name that resolves to the first host.
+    const found = `dns:${hosts.address(1)}`;
+    const third = start(3, '--cluster-size', '3', '--peers', found, '--eval', "await get('apple')");
+    await third.printed(/^\{ ok: true, value: 1 \}$/m, PATIENCE_MS);
+    // No EPMD server is listening.
+    const asked = hosts.start(2, ...EVAL, ASK_EPMD, hosts.address(1));
+    await asked.ended();
+    assert.match(asked.output(), /names "ECONNREFUSED"/);
+    const status = hosts.start(
+      2,
+      COMMAND,
+      'status',
+      '--name',
+      names[0] as string,
+      '--port',
+      '7000',
+      '--cookie',
+      'secret',
+    );
+    assert.equal(await status.ended(), 0, status.output());
+    for (const program of [first, second]) program.kill();
+  },
+);
 
 test('an initial member with an empty directory is found by its cluster before it bootstraps', { skip }, async (t) => {
   const hosts = await openHosts(t, [1, 2]);
@@ -121,7 +125,7 @@ test('an initial member with an empty directory is found by its cluster before i
   assert.equal(value, 'first', again.output());
 });
 
-/** A router: its port 7000 is that of the host behind it. */
+/** Simulates a NAT router by forwarding its port 7000 to the host behind it. */
 const RELAY = `
   const { connect, createServer } = require('node:net');
   createServer((outside) => {
@@ -130,7 +134,7 @@ const RELAY = `
   }).listen(7000, '0.0.0.0', () => console.log('relays'));
 `;
 
-test('a node behind a translated address is called by that address', { skip }, async (t) => {
+test('a node behind NAT is reachable at the address in its name', { skip }, async (t) => {
   const hosts = await openHosts(t, [1, 2, 3, 4]);
   const relay = hosts.start(4, '--eval', RELAY, hosts.address(1));
   await relay.printed(/relays/, PATIENCE_MS);
@@ -152,7 +156,7 @@ test('a node behind a translated address is called by that address', { skip }, a
   assert.doesNotMatch(behind.output(), /listening_on_loopback|epmd_unreachable/);
 });
 
-test('hosts whose names have only addresses of IPv6 form a cluster', { skip: skipWithoutMounts() }, async (t) => {
+test('hosts whose names resolve only to IPv6 addresses form a cluster', { skip: skipWithoutMounts() }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-hosts-'));
   const programs: Program[] = [];
   t.after(() => endIn(folder, programs));
@@ -179,17 +183,21 @@ const b = await LocalNode.start({ name: 'b@localhost', ...options });
 console.log('connected', await b.connect('a@localhost'));
 `;
 
-test('who waits at the other address of localhost is not dialled', { skip: skipWithoutMounts() }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-hosts-'));
-  const hostsFile = join(folder, 'hosts');
-  writeFileSync(hostsFile, '::1 localhost\n127.0.0.1 localhost\n');
-  const ports = [await freePort(), await freePort()].map(String);
-  const args = [hostsFile, process.execPath, '--input-type=module', '-e', BESIDE_LOCALHOST, ...ports];
-  const program = startProgram(t, 'unshare', ['--mount', 'sh', '-c', WITH_HOSTS, 'sh', ...args]);
-  t.after(() => endIn(folder, [program]));
-  await program.printed(/^connected/m, PATIENCE_MS);
-  assert.match(program.output(), /^connected true/m);
-});
+test(
+  'a node does not dial an unrelated server on the other address of localhost',
+  { skip: skipWithoutMounts() },
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'quorate-hosts-'));
+    const hostsFile = join(folder, 'hosts');
+    writeFileSync(hostsFile, '::1 localhost\n127.0.0.1 localhost\n');
+    const ports = [await freePort(), await freePort()].map(String);
+    const args = [hostsFile, process.execPath, '--input-type=module', '-e', BESIDE_LOCALHOST, ...ports];
+    const program = startProgram(t, 'unshare', ['--mount', 'sh', '-c', WITH_HOSTS, 'sh', ...args]);
+    t.after(() => endIn(folder, [program]));
+    await program.printed(/^connected/m, PATIENCE_MS);
+    assert.match(program.output(), /^connected true/m);
+  },
+);
 
 const ONE_NODE = `
 import { LocalNode } from '${new URL('../../../runtime/index.js', import.meta.url).href}';
@@ -197,7 +205,7 @@ const [name, listen] = process.argv.slice(1);
 await LocalNode.start({ name, cookie: 'secret', threads: 1, ...(listen === undefined ? {} : { listen: { host: listen } }) });
 console.log('started', name);
 `;
-/** What EPMD answers to REGISTER of \`evil\`, and to NAMES, as bytes in hex. */
+/** Sends EPMD a REGISTER request for the name `evil` and a NAMES request, and prints both replies. */
 const ASK_EPMD = `
 import { connect } from 'node:net';
 const ask = (request) => new Promise((resolve) => {
@@ -212,7 +220,7 @@ console.log('names', JSON.stringify(await ask('00016e')));
 const EVAL: readonly string[] = ['--input-type=module', '--eval'];
 
 test(
-  'other hosts look names up, also of nodes that came after one that listens on loopback; they cannot register',
+  'other hosts can look up names but not register them, even if the first node listens on loopback',
   { skip },
   async (t) => {
     const hosts = await openHosts(t, [1, 2]);
@@ -228,7 +236,7 @@ test(
   },
 );
 
-test('a node that others cannot reach says so, and why', { skip }, async (t) => {
+test('a node that other hosts cannot reach reports the reason', { skip }, async (t) => {
   const hosts = await openHosts(t, [1]);
   const [own, foreign] = [`n1@${hosts.address(1)}`, 'n2@10.77.9.9'];
   const inward = hosts.start(1, ...EVAL, ONE_NODE, own, '127.0.0.1');
@@ -241,15 +249,11 @@ test('a node that others cannot reach says so, and why', { skip }, async (t) => 
   await behind.printed(/warn epmd_unreachable: .*10\.77\.9\.9:4369/, PATIENCE_MS);
 });
 
-test(
-  'a node that reaches nobody tells a host whose packets vanish from one without an address',
-  { skip },
-  async (t) => {
-    const hosts = await openHosts(t, [1, 2]);
-    await hosts.network.cut([1], [2], 'both ways').begin();
-    const own = `n1@${hosts.address(1)}`;
-    const node = hosts.start(1, HOST_PROGRAM, own, `${own},n2@${hosts.address(2)},n3@nowhere.invalid`, hosts.folder);
-    await node.printed(/peer_unreachable: .*n3@nowhere\.invalid.*DNS/, PATIENCE_MS);
-    await node.printed(/peer_unreachable: .*n2@[\d.]+.*EPMD/, PATIENCE_MS);
-  },
-);
+test('the log distinguishes a peer whose packets are dropped from a peer without a DNS record', { skip }, async (t) => {
+  const hosts = await openHosts(t, [1, 2]);
+  await hosts.network.cut([1], [2], 'both ways').begin();
+  const own = `n1@${hosts.address(1)}`;
+  const node = hosts.start(1, HOST_PROGRAM, own, `${own},n2@${hosts.address(2)},n3@nowhere.invalid`, hosts.folder);
+  await node.printed(/peer_unreachable: .*n3@nowhere\.invalid.*DNS/, PATIENCE_MS);
+  await node.printed(/peer_unreachable: .*n2@[\d.]+.*EPMD/, PATIENCE_MS);
+});

@@ -1,4 +1,4 @@
-/** Nodes for tests: a distribution that writes down what happens to it. */
+/** Test nodes that consist of only the distribution layer and record its events. */
 import { completeSignal } from '../../../runtime/codec/control.ts';
 import { TermReader } from '../../../runtime/codec/term-reader.ts';
 import { createResolveDirectory } from '../../../runtime/dist/node-directory.ts';
@@ -19,7 +19,7 @@ import { VirtualEnv } from './virtual-env.ts';
 export interface TestNode {
   readonly name: Atom;
   readonly dist: Distribution;
-  /** `up n@h`, `down n@h reason`, `unreachable n@h reason`, `error code`, in order. */
+  /** The events in order, each as `up n@h`, `down n@h reason`, `unreachable n@h reason` or `error code`. */
   readonly events: string[];
   readonly peers: PeerInfo[];
   readonly signals: Signal[];
@@ -69,13 +69,13 @@ export function sendText(source: TestNode, target: TestNode | Atom, message: unk
   return source.dist.send(node, { kind: 'sendName', from: source.pid(sender), name: nameAtom('in'), message });
 }
 
-/** A cluster in one process with virtual time. */
+/** A cluster on an in-memory network with virtual time. */
 export class MemoryWorld {
   readonly env: VirtualEnv;
   readonly network: MemoryNetwork;
   readonly addresses: Map<string, Address> = new Map();
   readonly directory: NodeDirectory = createResolveDirectory((name) => this.addresses.get(name) ?? null);
-  /** Added to the time that bytes take. */
+  /** Returns the network latency. Tests replace this function to delay traffic. */
   latencyMs: () => number;
 
   constructor(seed: number = 1, chunkBytesMax: number = Number.MAX_SAFE_INTEGER) {

@@ -1,3 +1,4 @@
+/** Tests the pure state machine that keeps at most one connection to each peer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -10,7 +11,7 @@ import {
 import type { NodeSet, NodeSetEffect } from '../../../runtime/dist/node-set.ts';
 
 const SELF = 'm@h';
-/** Greater than ours: its attempts win over ours. */
+/** A name greater than `SELF`. The greater name wins a simultaneous connect. */
 const GREATER = 'z@h';
 const SMALLER = 'a@h';
 
@@ -18,7 +19,7 @@ function kinds(effects: readonly NodeSetEffect[]): readonly string[] {
   return effects.map((effect) => (effect.kind === 'verdict' ? effect.verdict : effect.kind));
 }
 
-/** Dials and has spoken; gives the socket. */
+/** Starts a dial and returns its socket. With `spoke`, the dial has already sent its name message. */
 function dialling(set: NodeSet, node: string, spoke = true): number {
   const [effect] = stepNodeSet(set, { kind: 'wanted', node });
   assert.equal(effect?.kind, 'dial');
@@ -38,13 +39,13 @@ function up(set: NodeSet, node: string): number {
   return socket;
 }
 
-test('a wanted node is dialled once, however often it is wanted', () => {
+test('a node is dialed once, however often a connection is requested', () => {
   const set = createNodeSet(SELF);
   dialling(set, GREATER);
   assert.deepEqual(stepNodeSet(set, { kind: 'wanted', node: GREATER }), []);
 });
 
-test('a proved dial is up, its end is down once, and nothing is kept', () => {
+test('an authenticated dial reports up, reports down once when it ends, and leaves no state', () => {
   const set = createNodeSet(SELF);
   const socket = dialling(set, GREATER);
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'proved', node: GREATER, socket })), ['up']);
@@ -54,7 +55,7 @@ test('a proved dial is up, its end is down once, and nothing is kept', () => {
   assert.equal(set.nodes.size, 0);
 });
 
-test('a dial that fails makes the node unreachable, once', () => {
+test('a failed dial reports the node as unreachable once', () => {
   const set = createNodeSet(SELF);
   const socket = dialling(set, GREATER);
   const ended = { kind: 'ended', node: GREATER, socket, reason: 'refused' } as const;
@@ -63,7 +64,7 @@ test('a dial that fails makes the node unreachable, once', () => {
   assert.equal(set.nodes.size, 0);
 });
 
-test('when both dial, a greater name is told ok_simultaneous, and the first to prove itself ends the other attempt', () => {
+test('in a simultaneous connect a greater name gets ok_simultaneous, and the first authenticated socket wins', () => {
   for (const first of ['claimed', 'dialled']) {
     const set = createNodeSet(SELF);
     const dialled = dialling(set, GREATER);
@@ -74,7 +75,7 @@ test('when both dial, a greater name is told ok_simultaneous, and the first to p
   }
 });
 
-test('when both dial, a smaller name waits for our attempt, a second at most', () => {
+test('in a simultaneous connect a smaller name waits at most a second for the local dial', () => {
   const set = createNodeSet(SELF);
   const dialled = dialling(set, SMALLER);
   const { socket, effects } = claim(set, SMALLER);
@@ -89,7 +90,7 @@ test('when both dial, a smaller name waits for our attempt, a second at most', (
   assert.deepEqual(kinds(proved), ['drop', 'up']);
 });
 
-test('a claim that waited for our attempt hears how it ended', () => {
+test('an incoming handshake that waited for the local dial gets a status that reflects its outcome', () => {
   for (const end of ['proved', 'ended'] as const) {
     const set = createNodeSet(SELF);
     const dialled = dialling(set, SMALLER);
@@ -99,7 +100,7 @@ test('a claim that waited for our attempt hears how it ended', () => {
   }
 });
 
-test('our attempt gives way only once, however many claim the name', () => {
+test('the local dial yields only once, however many incoming handshakes claim the name', () => {
   const set = createNodeSet(SELF);
   dialling(set, GREATER, false);
   const first = claim(set, GREATER).effects;
@@ -112,7 +113,7 @@ test('our attempt gives way only once, however many claim the name', () => {
   assert.deepEqual(kinds(proved), ['up']);
 });
 
-test('an attempt that has not spoken yet gives way without nok', () => {
+test('a dial that has not sent its name yields without nok', () => {
   const set = createNodeSet(SELF);
   const dialled = dialling(set, SMALLER, false);
   const { effects } = claim(set, SMALLER);
@@ -120,7 +121,7 @@ test('an attempt that has not spoken yet gives way without nok', () => {
   assert.equal(kinds(effects).at(-1), 'ok');
 });
 
-test('after nok the other side is waited for, and its connection is taken', () => {
+test('after nok the node waits for the peer and accepts its connection', () => {
   const set = createNodeSet(SELF);
   const dialled = dialling(set, GREATER);
   const waiting = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialled });
@@ -130,17 +131,17 @@ test('after nok the other side is waited for, and its connection is taken', () =
   assert.deepEqual(kinds(effects), ['ok']);
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'proved', node: GREATER, socket })), ['up']);
   const token = (waiting[1] as { token: number }).token;
-  assert.deepEqual(stepNodeSet(set, { kind: 'timer', node: GREATER, token }), [], 'the timer means nothing any more');
+  assert.deepEqual(stepNodeSet(set, { kind: 'timer', node: GREATER, token }), [], 'the stale timer is ignored');
 });
 
-test('a claim that waited for our own attempt goes on when that is told nok', () => {
+test('an incoming handshake that waited for the local dial continues when that dial gets nok', () => {
   const set = createNodeSet(SELF);
   const socket = dialling(set, SMALLER);
   assert.deepEqual(kinds(claim(set, SMALLER).effects), ['timer']);
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'yielded', node: SMALLER, socket })), ['drop', 'ok', 'timer']);
 });
 
-test('after nok and nothing more the node is unreachable', () => {
+test('a peer that sends nok and never connects is unreachable', () => {
   const set = createNodeSet(SELF);
   const dialled = dialling(set, GREATER);
   const [, timer] = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialled });
@@ -149,7 +150,7 @@ test('after nok and nothing more the node is unreachable', () => {
   assert.equal(set.nodes.size, 0);
 });
 
-test('claims without a proof do not lengthen the wait after nok', () => {
+test('unauthenticated handshakes do not extend the wait after nok', () => {
   const set = createNodeSet(SELF);
   const [, timer] = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialling(set, GREATER) });
   const { socket } = claim(set, GREATER);
@@ -158,7 +159,7 @@ test('claims without a proof do not lengthen the wait after nok', () => {
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'proved', node: GREATER, socket })), ['up']);
 });
 
-test('who claims a connected name is told alive, and the old socket stays until the proof', () => {
+test('a handshake for a connected name gets alive, and the old socket stays open until the proof', () => {
   const set = createNodeSet(SELF);
   const old = up(set, GREATER);
   const { socket, effects } = claim(set, GREATER);
@@ -170,7 +171,7 @@ test('who claims a connected name is told alive, and the old socket stays until 
   ]);
 });
 
-test('somebody without the cookie who claims a connected name changes nothing', () => {
+test('a handshake for a connected name changes nothing if its cookie is wrong', () => {
   const set = createNodeSet(SELF);
   const old = up(set, GREATER);
   const { socket } = claim(set, GREATER);
@@ -178,13 +179,13 @@ test('somebody without the cookie who claims a connected name changes nothing', 
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'ended', node: GREATER, socket: old, reason: 'closed' })), ['down']);
 });
 
-test('our own name may not connect', () => {
+test("a peer with the local node's name gets not_allowed", () => {
   const set = createNodeSet(SELF);
   assert.deepEqual(kinds(claim(set, SELF).effects), ['not_allowed']);
   assert.equal(set.nodes.size, 0);
 });
 
-test('a node that is connecting to us is not dialled, but waited for only a second', () => {
+test('a pending incoming handshake postpones the dial by at most a second', () => {
   const set = createNodeSet(SELF);
   claim(set, GREATER);
   const [timer] = stepNodeSet(set, { kind: 'wanted', node: GREATER });
@@ -193,7 +194,7 @@ test('a node that is connecting to us is not dialled, but waited for only a seco
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'timer', node: GREATER, token })), ['dial']);
 });
 
-test('when the inbound handshake that was waited for fails, the node is dialled', () => {
+test('a node is dialed when its awaited incoming handshake fails', () => {
   const set = createNodeSet(SELF);
   const { socket } = claim(set, GREATER);
   stepNodeSet(set, { kind: 'wanted', node: GREATER });
@@ -201,7 +202,7 @@ test('when the inbound handshake that was waited for fails, the node is dialled'
   assert.deepEqual(kinds(effects), ['dial']);
 });
 
-test('disconnecting brings one down, and drops what is under way', () => {
+test('disconnecting reports down once and drops pending handshakes', () => {
   const set = createNodeSet(SELF);
   const old = up(set, GREATER);
   const { socket } = claim(set, GREATER);
@@ -214,7 +215,7 @@ test('disconnecting brings one down, and drops what is under way', () => {
   assert.deepEqual(stepNodeSet(set, { kind: 'disconnect', node: GREATER, reason: 'disconnected' }), []);
 });
 
-test('whatever comes in whatever order, up and down of a node alternate', () => {
+test('up and down alternate for any sequence of events', () => {
   let seed = 42;
   const random = (below: number): number => {
     seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0;
@@ -277,5 +278,5 @@ test('whatever comes in whatever order, up and down of a node alternate', () => 
     take(stepNodeSet(set, { kind: 'disconnect', node, reason: 'end' }));
     assert.equal(connected, false);
   }
-  assert.ok(ups > 400, 'the walk connects often enough to mean something');
+  assert.ok(ups > 400, 'the random events establish enough connections');
 });

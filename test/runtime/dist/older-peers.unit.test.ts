@@ -1,4 +1,4 @@
-/** What peers get that have not offered every optional flag: only forms that they know. */
+/** Tests that a peer without some optional distribution flags gets only the forms of signals that it supports. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TermReader } from '../../../runtime/codec/term-reader.ts';
@@ -23,7 +23,7 @@ const ref = new Ref(nameAtom('b@h'), 7, [1, 2, 3]);
 const boom = atom('boom');
 const context = { traceparent: '00-1-2-01' };
 
-/** As deep as a term may be, and long enough to go in parts. */
+/** A term at the depth limit that is large enough to be fragmented. */
 const deepest = Array.from({ length: DEPTH_MAX }).reduce((inner) => tuple(inner), 'x'.repeat(100_000));
 
 const exits: readonly Signal[] = [
@@ -35,9 +35,9 @@ const exits: readonly Signal[] = [
 interface Case {
   readonly without: readonly string[];
   readonly signals: readonly Signal[];
-  /** Operation, number of elements, and the terms behind the control tuple. */
+  /** For each expected frame: the operation, the arity of the control tuple and the number of terms after it. */
   readonly sent: readonly (readonly [op: number, size: number, payloads: number])[];
-  /** What the sender hears instead of the peer's answer. */
+  /** The signals that the sender gets locally in place of the peer's reply. */
   readonly heard?: readonly string[];
 }
 
@@ -52,7 +52,7 @@ const cases: readonly Case[] = [
       [28, 4, 1],
     ],
   },
-  // what goes along with messages is for nodes of our kind
+  // Only quorate nodes get the trace context.
   {
     without: [],
     signals: [
@@ -104,7 +104,7 @@ const cases: readonly Case[] = [
 for (const hasFragments of [true, false]) {
   for (const { without, signals, sent, heard = [] } of cases) {
     const missing = hasFragments ? without : [...without, 'FRAGMENTS'];
-    test(`a peer without ${missing.join(', ') || 'nothing'} gets ${sent.map(([op]) => op).join(', ') || 'nothing'}`, async () => {
+    test(`a peer that lacks ${missing.join(', ') || 'no flag'} gets these operations: ${sent.map(([op]) => op).join(', ') || 'none'}`, async () => {
       const world = new MemoryWorld();
       const b = await world.start('b@h');
       const flags = missing.reduce((left, name) => left & ~flagBit(name), ourFlags({ hidden: true }));
@@ -117,10 +117,10 @@ for (const hasFragments of [true, false]) {
       for (const signal of signals) {
         const { control, payload } = encodeSignal(signal);
         b.dist.send(PEER, signal);
-        // as what came from another thread
+        // Signals from other threads take this path.
         b.dist.sendEncoded(PEER, control, payload);
       }
-      // A last one that everybody knows: nothing else comes before it.
+      // Every peer supports links, so this signal marks the end of the frames.
       b.dist.send(PEER, { kind: 'link', from, to });
       await world.env.advance(100);
       const frames = readFrames(peer.received.slice(before), hasFragments);
@@ -134,7 +134,7 @@ for (const hasFragments of [true, false]) {
   }
 }
 
-test('a reason that is too deep to be read inside the older form is sent in it all the same', async () => {
+test('an exit reason at the depth limit is still sent in the legacy form, which nests it one level deeper', async () => {
   const world = new MemoryWorld();
   const b = await world.start('b@h');
   const flags = ourFlags({ hidden: true }) & ~flagBit('EXIT_PAYLOAD');
@@ -148,7 +148,7 @@ test('a reason that is too deep to be read inside the older form is sent in it a
   assert.deepEqual([peer.closed, Buffer.concat(peer.received).length > 100_000], [null, true]);
 });
 
-/** Parts of one message after the other; nothing comes between them here. */
+/** Reassembles and summarizes frames. It assumes that the fragments of different messages are not interleaved. */
 function readFrames(frames: readonly Uint8Array[], hasFragments: boolean): (readonly [number, number, number])[] {
   const messages: Uint8Array[] = [];
   for (const frame of frames.filter(({ length }) => length > 0)) {
@@ -170,7 +170,7 @@ function readFrames(frames: readonly Uint8Array[], hasFragments: boolean): (read
 }
 
 for (const threads of [0, 1]) {
-  test(`a process hears at once what a peer without any of them cannot answer, threads ${threads}`, async (t) => {
+  test(`requests that a peer without optional flags cannot answer are answered locally (threads: ${threads})`, async (t) => {
     const epmd = { port: await freePort() };
     const node = await LocalNode.start({ name: 'b@127.0.0.1', cookie: 'C', threads, epmd, logger: false });
     t.after(() => node.stop());

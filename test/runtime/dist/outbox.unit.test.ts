@@ -1,4 +1,4 @@
-/** What waits for a peer that does not read is bounded within one turn too. */
+/** Tests that the backlog for a peer that does not read is bounded even within one event loop turn. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Outbox } from '../../../runtime/dist/outbox.ts';
@@ -11,7 +11,7 @@ const pid = makePid(nameAtom('peer@h'), 1, 0, 1);
 const LIMITS = { highWaterBytes: 1e5, frameBytesMax: 1e8, backlogBytesMax: 1e6 };
 
 for (const size of [10_000, 100_000])
-  test(`messages of ${size} bytes are not taken beyond the limit`, (t) => {
+  test(`messages of ${size} bytes are not queued beyond the backlog limit`, (t) => {
     const deaf = { bufferedBytes: 0, write: ({ length }: Uint8Array): boolean => (deaf.bufferedBytes += length) === 0 };
     const onOverload = t.mock.fn();
     const connection = deaf as Connection;
@@ -19,5 +19,5 @@ for (const size of [10_000, 100_000])
     const send = (): boolean => outbox.send({ kind: 'send', from: pid, to: pid, message: new Uint8Array(size) });
     assert.equal(Array.from({ length: 300 }, send).at(-1), false);
     assert.equal(onOverload.mock.callCount(), 1);
-    assert.ok(outbox.pendingBytes < 1.2e6, `${outbox.pendingBytes} bytes wait`);
+    assert.ok(outbox.pendingBytes < 1.2e6, `${outbox.pendingBytes} bytes are pending`);
   });

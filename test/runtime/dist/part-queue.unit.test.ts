@@ -1,3 +1,4 @@
+/** Tests the order in which the fragments of large signals and other signals are sent. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FRAGMENT_FIRST, FragmentAssembler, PART_BYTES, type Fragment } from '../../../runtime/codec/fragments.ts';
@@ -8,12 +9,12 @@ function signal(sender: string | null, label: string, parts = 0): EncodedSignal 
   return { control: new Uint8Array(Buffer.from(label)), payload: new Uint8Array(parts * PART_BYTES), sender };
 }
 
-/** Runs rounds until idle; gives one line per thing that went out. */
+/** Runs rounds until the queue is idle, and returns a label for each fragment or signal that was sent. */
 function drain(queue: PartQueue): readonly string[] {
   const out: string[] = [];
   const names = new Map<number, string>();
   for (let round = 0; !queue.idle; round++) {
-    assert.ok(round < 100, 'does not end');
+    assert.ok(round < 100, 'the queue never becomes idle');
     queue.round({
       onPart: ({ head }) => {
         const sequence = head[9] as number;
@@ -27,20 +28,20 @@ function drain(queue: PartQueue): readonly string[] {
   return out;
 }
 
-test('small signals go out at once while nothing waits', () => {
+test('small signals bypass an empty queue', () => {
   const queue = new PartQueue();
   assert.equal(queue.admit(signal('a', 'small')), false);
   assert.equal(queue.admit(signal(null, 'small')), false);
   assert.equal(queue.idle, true);
 });
 
-test('a large signal goes out in parts that count down to 1', () => {
+test('a large signal is sent in fragments whose ids count down to 1', () => {
   const queue = new PartQueue();
   assert.equal(queue.admit(signal('a', 'big', 3)), true);
   assert.deepEqual(drain(queue), ['big/3', 'big/2', 'big/1']);
 });
 
-test('other senders pass a large signal, the same sender waits behind it', () => {
+test('other senders overtake a large signal, but its own sender waits behind it', () => {
   const queue = new PartQueue();
   queue.admit(signal('a', 'big', 2));
   assert.equal(queue.admit(signal('b', 'other')), false);
@@ -48,14 +49,14 @@ test('other senders pass a large signal, the same sender waits behind it', () =>
   assert.deepEqual(drain(queue), ['big/2', 'big/1', 'after']);
 });
 
-test('two large signals take turns', () => {
+test('the fragments of two large signals are interleaved', () => {
   const queue = new PartQueue();
   queue.admit(signal('a', 'A', 2));
   queue.admit(signal('b', 'B', 3));
   assert.deepEqual(drain(queue), ['A/2', 'B/3', 'A/1', 'B/2', 'B/1']);
 });
 
-test('a large signal behind a large one of the same sender starts when that is done', () => {
+test("a sender's second large signal starts after its first has finished", () => {
   const queue = new PartQueue();
   for (const [label, parts] of [
     ['A', 2],
@@ -67,7 +68,7 @@ test('a large signal behind a large one of the same sender starts when that is d
   assert.deepEqual(drain(queue), ['A/2', 'A/1', 'x', 'B/2', 'B/1', 'y']);
 });
 
-test('a signal whose sender cannot be told overtakes nothing, and nothing overtakes it', () => {
+test('a signal with an unknown sender neither overtakes nor is overtaken', () => {
   const queue = new PartQueue();
   queue.admit(signal('a', 'A', 2));
   queue.admit(signal('b', 'B', 3));
@@ -77,14 +78,14 @@ test('a signal whose sender cannot be told overtakes nothing, and nothing overta
   assert.deepEqual(drain(queue), ['A/2', 'B/3', 'A/1', 'B/2', 'a1', 'B/1', 'unknown', 'c1']);
 });
 
-test('a large signal whose sender cannot be told holds up everything behind it', () => {
+test('a large signal with an unknown sender blocks all later signals', () => {
   const queue = new PartQueue();
   queue.admit(signal(null, 'U', 2));
   assert.equal(queue.admit(signal('c', 'c1')), true);
   assert.deepEqual(drain(queue), ['U/2', 'U/1', 'c1']);
 });
 
-test('no more is under way than the other side puts together, and small signals pass all the same', () => {
+test("the bytes in flight stay within the peer's reassembly limit, and small signals still overtake", () => {
   const queue = new PartQueue(5 * PART_BYTES);
   queue.admit(signal('a', 'A', 2));
   queue.admit(signal('b', 'B', 4));
@@ -94,7 +95,7 @@ test('no more is under way than the other side puts together, and small signals 
   assert.deepEqual(drain(queue), ['A/2', 'A/1', 'B/4', 'B/3', 'B/2', 'B/1', 'after', 'C/2', 'C/1']);
 });
 
-test('a crowd of senders is taken by the other side, and costs each of them the same', () => {
+test('the peer can reassemble large signals from thousands of concurrent senders', () => {
   const [queue, assembler] = [new PartQueue(), new FragmentAssembler({ bytesMax: Infinity })];
   const count = 5000;
   const { payload } = signal(null, '', 1.2);
@@ -103,12 +104,12 @@ test('a crowd of senders is taken by the other side, and costs each of them the 
   const onPart = ({ head, part }: Fragment): void => {
     if (assembler.add(Buffer.concat([head, part])) !== null) whole += 1;
   };
-  while (!queue.idle) queue.round({ onPart, onSignal: () => assert.fail('nothing small was sent') });
+  while (!queue.idle) queue.round({ onPart, onSignal: () => assert.fail('no small signal was queued') });
   assert.equal(whole, count);
 });
 
 for (const sender of ['a', null]) {
-  test(`what waits behind many large signals of ${sender} is not looked at for each of them, and keeps its order`, () => {
+  test(`a long queue keeps its order and is not rescanned for each large signal (sender: ${sender})`, () => {
     const queue = new PartQueue();
     const labels = Array.from({ length: 1000 }, (_, i) => String(i));
     let looks = 0;
@@ -121,6 +122,6 @@ for (const sender of ['a', null]) {
     };
     while (!queue.idle) queue.round(sink);
     assert.deepEqual([out, queue.bytes], [labels, 0]);
-    assert.ok(looks < 30 * labels.length, `${looks} looks`);
+    assert.ok(looks < 30 * labels.length, `${looks} field reads`);
   });
 }

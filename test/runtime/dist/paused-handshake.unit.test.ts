@@ -1,4 +1,4 @@
-/** A node that stands still for a moment while it connects. */
+/** Tests connections during which a node or the network pauses briefly. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -11,7 +11,7 @@ import { freePort } from '../../kit/ports.ts';
 const HOST = '127.0.0.1';
 const NODE = { cookie: 's', threads: 0, logger: false } as const;
 
-/** Both send at once; gives what arrives. */
+/** Makes both nodes send to each other at the same time, and returns what they receive. */
 function greet(t: TestContext, a: LocalNode, b: LocalNode): Promise<unknown[]> {
   t.after(() => Promise.all([a.stop(), b.stop()]));
   const from = (node: LocalNode, other: LocalNode): Promise<unknown> =>
@@ -23,8 +23,9 @@ function greet(t: TestContext, a: LocalNode, b: LocalNode): Promise<unknown[]> {
   return Promise.all([from(a, b), from(b, a)]);
 }
 
-test('of two attempts whose proofs cross one survives', async (t) => {
-  // nothing passes until both have said their names, and nothing to a until b has lost its patience
+test('one of two simultaneous connections survives when their proofs cross', async (t) => {
+  // The proxy holds all traffic until both nodes have sent their names. It then holds the traffic to `a` until `b` has
+  // stopped waiting for its own dial.
   const held = { a: [] as (() => void)[], b: [] as (() => void)[] };
   let count = 0;
   const pass = (from: Socket, to: Socket, towards: 'a' | 'b'): void => {
@@ -61,7 +62,7 @@ test('of two attempts whose proofs cross one survives', async (t) => {
   assert.deepEqual(await greet(t, await start('a', 'b'), await start('b', 'a')), ['hello', 'hello']);
 });
 
-test('its own pause is not taken for the silence of the port mapper', async (t) => {
+test('a node does not mistake its own pause for an EPMD timeout', async (t) => {
   const epmd = { port: await freePort() };
   const start = (name: string): Promise<LocalNode> => LocalNode.start({ ...NODE, name: `${name}@${HOST}`, epmd });
   const a = await start('a');

@@ -1,4 +1,4 @@
-/** The other end of a connection by hand: for peers that do not behave. */
+/** A hand-driven end of a distribution connection, for simulating misbehaving peers. */
 import { FrameParser } from '../../../runtime/codec/frame.ts';
 import { ourFlags } from '../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../runtime/dist/byte-fields.ts';
@@ -8,7 +8,7 @@ import type { Address, Connection, Transport } from '../../../runtime/transport/
 
 export class RawPeer {
   closed: string | null = null;
-  /** Handshake messages and, after `proved`, frames that came. */
+  /** The handshake messages received so far, followed by the frames received after the handshake. */
   readonly received: Uint8Array[] = [];
   readonly #connection: Connection;
   readonly #parser = new FrameParser({ lengthBytes: 2, frameBytesMax: 65_535 });
@@ -30,7 +30,7 @@ export class RawPeer {
     this.write(withLength16(body));
   }
 
-  /** A frame as after the handshake. */
+  /** Writes a frame with the four-byte length that is used after the handshake. */
   frame(body: Uint8Array): void {
     const length = Buffer.alloc(4);
     length.writeUInt32BE(body.length);
@@ -45,7 +45,7 @@ export class RawPeer {
     this.message(encodeStatus(text));
   }
 
-  /** The last message as text; for statuses. */
+  /** The last status message received, as a string. */
   get lastStatus(): string {
     const statuses = this.received.filter((body) => body[0] === 0x73);
     return Buffer.from(statuses.at(-1) ?? [])
@@ -53,10 +53,10 @@ export class RawPeer {
       .slice(1);
   }
 
-  /** Answers the challenge that came; `glued` goes into the same write. */
+  /** Answers the received challenge. `trailing` is appended to the same write. */
   reply(cookie: string, glued: Uint8Array = new Uint8Array(0)): void {
     const challenge = parseChallenge(this.received.find((body) => body[0] === 0x4e) as Uint8Array);
-    if (challenge === null) throw new Error('no challenge came');
+    if (challenge === null) throw new Error('no challenge was received');
     const body = withLength16(encodeReply(5, challengeDigest(cookie, challenge.challenge)));
     this.write(Buffer.concat([body, glued]));
   }

@@ -1,4 +1,6 @@
-/** References and pids are easy to guess: an answer counts only when it comes from the node that was asked. */
+/**
+ * Tests that a reply counts only if it comes from the node that was asked, because references and pids are guessable.
+ */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { atom, isTuple, LocalNode, type Pid } from '../../../runtime/index.ts';
@@ -14,7 +16,7 @@ let forger: LocalNode;
 
 before(async () => {
   const all = { cookie: 'C', epmd: { port: await freePort() }, logger: false } as const;
-  // so that signals come to the tests by way of another thread
+  // With worker threads, signals from peers reach the test through another thread.
   node = await LocalNode.start({ ...all, name: 'a@127.0.0.1', threads: 2 });
   asked = await LocalNode.start({ ...all, name: 'b@127.0.0.1', threads: 0 });
   forger = await LocalNode.start({ ...all, name: 'c@127.0.0.1', threads: 0 });
@@ -22,7 +24,7 @@ before(async () => {
 });
 after(() => Promise.all([node, asked, forger].map((one) => one.stop())));
 
-/** Resolves when the node has dealt with it. */
+/** Sends a raw signal from the node `from`, and resolves once the node under test has processed it. */
 function say(from: LocalNode, signal: (own: Pid) => Signal): Promise<void> {
   return node.run(async (self) => {
     await from.run((far) => {
@@ -34,9 +36,9 @@ function say(from: LocalNode, signal: (own: Pid) => Signal): Promise<void> {
 }
 
 for (const forged of ['an error', 'its own process']) {
-  test(`another node cannot answer a spawn on a thread of this one with ${forged}`, () =>
+  test(`another node cannot answer a spawn request for a local thread with ${forged}`, () =>
     node.run(async (self) => {
-      // loading this takes until it is told
+      // This module does not finish loading until it gets a message on the channel.
       const channel = new BroadcastChannel(`load ${forged}`);
       const code = `const channel = new BroadcastChannel('load ${forged}');
         channel.postMessage('loading');

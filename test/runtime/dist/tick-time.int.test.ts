@@ -1,7 +1,7 @@
 /**
- * Frozen peers (SIGSTOP): down within 0.75 to 1.25 tick times, as kernel(6) says of `net_ticktime`, in every pairing of
- * our nodes with ours and with OTP's; a short freeze is tolerated. What a loaded machine adds is allowed for on the
- * late side only.
+ * Tests peers that are paused with SIGSTOP, in every pairing of quorate and OTP nodes. A short pause is tolerated.
+ * After a long pause the peer must be down within 0.75 to 1.25 tick times, as kernel(6) specifies for `net_ticktime`.
+ * Only the upper bound has a margin for a busy machine.
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -30,15 +30,15 @@ function watchDowns(node: LocalNode): Downs {
 }
 
 /**
- * Freezes a process of the system for a quarter of the tick time, then for good; checks that only the second ends its
- * connection.
+ * Pauses an OS process for a quarter of the tick time, and then until it is reported down. Asserts that only the second
+ * pause closes its connection.
  */
 async function checkFreezes(t: TestContext, pid: number, name: string, downs: Downs): Promise<void> {
   process.kill(pid, 'SIGSTOP');
   await delay(TICKTIME_MS / 4);
   process.kill(pid, 'SIGCONT');
   await delay(1.5 * TICKTIME_MS);
-  assert.equal(downs.seen.length, 0, 'a short freeze ended the connection');
+  assert.equal(downs.seen.length, 0, 'a short pause closed the connection');
   const from = performance.now();
   process.kill(pid, 'SIGSTOP');
   await until(() => downs.seen.length > 0, 'the connection to end');
@@ -46,7 +46,7 @@ async function checkFreezes(t: TestContext, pid: number, name: string, downs: Do
   const [down] = downs.seen;
   const tookMs = (down?.at ?? Infinity) - from;
   t.diagnostic(
-    `${name} was down ${tookMs.toFixed(0)} ms after it froze, ${(tookMs / TICKTIME_MS).toFixed(2)} tick times`,
+    `${name} was down ${tookMs.toFixed(0)} ms after it was paused, ${(tookMs / TICKTIME_MS).toFixed(2)} tick times`,
   );
   assert.deepEqual([down?.node, down?.reason], [name, 'net_tick_timeout']);
   assert.ok(tookMs >= EARLIEST_MS && tookMs <= LATEST_MS, `down after ${tookMs} ms`);
@@ -56,7 +56,7 @@ async function startErlang(t: TestContext, epmdPort: number): Promise<ErlNode> {
   const args = ['-kernel', 'net_ticktime', String(TICKTIME_MS / 1000)];
   const erl = await startErl({ name: ERL, cookie: COOKIE, epmdPort, args });
   t.after(() => {
-    // One that stands still does not end by itself.
+    // A paused node cannot exit by itself.
     erl.kill();
   });
   return erl;
@@ -64,15 +64,15 @@ async function startErlang(t: TestContext, epmdPort: number): Promise<ErlNode> {
 
 for (const threads of SYSTEM_THREADS) {
   const concurrency = { concurrency: 4 };
-  test(`frozen peers, threads ${threads}`, concurrency, async (t) => {
+  test(`paused peers time out (threads: ${threads})`, concurrency, async (t) => {
     await Promise.all([
-      t.test('one of our nodes that freezes is down within its tick time', async (inner) => {
+      t.test('a paused quorate node is down within its tick time', async (inner) => {
         const victim = await startVictim(inner, { netTicktimeMs: TICKTIME_MS });
         const node = await startGood(inner, victim, { threads, netTicktimeMs: TICKTIME_MS });
         assert.equal(await node.connect(VICTIM), true);
         await checkFreezes(inner, victim.program.child.pid as number, VICTIM, watchDowns(node));
       }),
-      t.test('an OTP node that freezes is down within its tick time', { skip: ERL_MISSING }, async (inner) => {
+      t.test('a paused OTP node is down within its tick time', { skip: ERL_MISSING }, async (inner) => {
         const epmdPort = await freePort();
         const node = await LocalNode.start({
           name: 'good@127.0.0.1',
@@ -87,7 +87,7 @@ for (const threads of SYSTEM_THREADS) {
         await checkFreezes(inner, erl.process.pid as number, ERL, watchDowns(node));
       }),
       t.test(
-        'our node that freezes is down at an OTP node within its tick time',
+        'an OTP node reports a paused quorate node down within its tick time',
         { skip: ERL_MISSING },
         async (inner) => {
           const victim = await startVictim(inner, { threads, netTicktimeMs: TICKTIME_MS });
@@ -99,11 +99,11 @@ for (const threads of SYSTEM_THREADS) {
           assert.equal(await erl.eval(`receive {nodedown, N} -> N after ${2 * LATEST_MS} -> late end`), `'${VICTIM}'`);
           const tookMs = performance.now() - from;
           process.kill(victim.program.child.pid as number, 'SIGCONT');
-          inner.diagnostic(`OTP found us down after ${tookMs.toFixed(0)} ms`);
+          inner.diagnostic(`OTP reported the node down after ${tookMs.toFixed(0)} ms`);
           assert.ok(tookMs >= EARLIEST_MS && tookMs <= LATEST_MS, `down after ${tookMs} ms`);
         },
       ),
-      t.test('an idle connection, and one that talks, last for many tick times', async (inner) => {
+      t.test('a connection lasts for many tick times, whether it is idle or active', async (inner) => {
         const victim = await startVictim(inner, { netTicktimeMs: 1_000 });
         const node = await startGood(inner, victim, { threads, netTicktimeMs: 1_000 });
         const downs = watchDowns(node);

@@ -1,5 +1,5 @@
 /**
- * Time that only moves when a test says so. `advance` runs what is due, in order; promises get their turns between.
+ * An `Env` whose clock moves only when a test calls `advance`. Timers fire in order, and promises settle between them.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Env, TimerHandle } from '../../../runtime/env.ts';
@@ -56,7 +56,7 @@ export class VirtualEnv implements Env {
     setImmediate(fn);
   }
 
-  /** Moves time forward; everything due on the way runs at its own time. */
+  /** Advances the clock, and fires each timer at its due time. */
   async advance(durationMs: number): Promise<void> {
     const untilMs = this.#nowMs + durationMs;
     for (;;) {
@@ -69,7 +69,7 @@ export class VirtualEnv implements Env {
     this.#nowMs = untilMs;
   }
 
-  /** Stands still for so long without running anything, as a blocked event loop does. */
+  /** Advances the clock without firing timers, which simulates a blocked event loop. */
   block(durationMs: number): void {
     this.#nowMs += durationMs;
   }
@@ -78,7 +78,7 @@ export class VirtualEnv implements Env {
   async until(condition: () => boolean, whatFor: string, limitMs = 60_000): Promise<void> {
     const limit = this.#nowMs + limitMs;
     while (!condition()) {
-      if (this.#nowMs > limit) throw new Error(`gave up waiting for ${whatFor}`);
+      if (this.#nowMs > limit) throw new Error(`timed out waiting for ${whatFor}`);
       await this.advance(10);
     }
   }

@@ -1,3 +1,4 @@
+/** Tests file operations on the I/O thread, and the lifecycle of that thread. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';

@@ -1,7 +1,4 @@
-/**
- * Applications with this package installed from its tarball, as users have it: in JavaScript, and in TypeScript that
- * tsx runs.
- */
+/** Tests applications that install the package from its tarball, in JavaScript and in TypeScript run by tsx. */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,8 +8,8 @@ import { freePort } from '../../kit/ports.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';
 
 /**
- * A server that is known by its class, its atoms and the process that runs it: each would be a stranger to a second
- * copy of the library.
+ * A server that depends on the identity of its class, its atoms and its process. None of them would be recognized by a
+ * second copy of the library.
  */
 const COUNTER = `
 import { atom, self } from 'quorate/runtime';
@@ -52,10 +49,7 @@ async function main(): Promise<void> {
 void main();
 `;
 
-/**
- * All that this library itself starts on other threads by the URL of a module: its bundles must have each of them at
- * its place.
- */
+/** Uses every module that the library itself loads by URL on other threads. The package must have each at its URL. */
 const PLACES = `
 import { isMainThread } from 'node:worker_threads';
 import { PaxosKV, startQuorate } from 'quorate';
@@ -79,7 +73,7 @@ if (isMainThread) {
 }
 `;
 
-/** Goes on running, as a service does. */
+/** An application that keeps running, as a service does. */
 const WATCHED = `
 import { LocalNode } from 'quorate/runtime';
 const node: LocalNode = await LocalNode.start();
@@ -87,7 +81,7 @@ const node: LocalNode = await LocalNode.start();
 
 const DONE = /^store true\nserver 0 true true 2 1\nserver 1 true true 2 1\noffload true\nstopped$/m;
 const TSX = join('node_modules', 'tsx', 'dist', 'cli.mjs');
-/** Each thread compiles what it loads, on a machine that may have much else to do. */
+/** The timeout is generous because each thread compiles what it loads, and the machine may be busy. */
 const PATIENCE_MS = 120_000;
 
 let application: Installed;
@@ -107,25 +101,25 @@ async function start(t: TestContext, ...args: readonly string[]): Promise<Progra
   return startProgram(t, process.execPath, [...args, mkdtempSync(join(folder, 'state-'))], env, folder);
 }
 
-test('node app.js, with all that the library starts on other threads', async (t) => {
+test('a JavaScript application can use every module that the library loads on other threads', async (t) => {
   application.write('module/places.js', PLACES);
   const done = /^store true\ntask worker\nsupervised task worker\nstopped$/m;
   await (await start(t, 'module/places.js')).printed(done, PATIENCE_MS);
 });
 
 for (const type of ['module', 'commonjs']) {
-  test(`tsx app.ts, where package.json says ${type}`, async (t) => {
+  test(`tsx runs an application whose package type is ${type}`, async (t) => {
     const program = await start(t, TSX, `${type}/app.ts`);
     await program.printed(DONE, PATIENCE_MS);
     assert.doesNotMatch(program.output(), /QUORATE_COPIES/);
   });
 }
 
-test('node --import tsx app.ts', async (t) => {
+test('node --import tsx runs a TypeScript application', async (t) => {
   await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, PATIENCE_MS);
 });
 
-test('app.mts beside a counter.ts that is CommonJS is told what helps, and that does', async (t) => {
+test('an ES module that imports a CommonJS counter.ts gets a warning whose remedy works', async (t) => {
   for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
   const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
   await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, PATIENCE_MS);
@@ -133,13 +127,13 @@ test('app.mts beside a counter.ts that is CommonJS is told what helps, and that 
   await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, PATIENCE_MS);
 });
 
-test('an example that was copied out of the package', async (t) => {
+test('an example runs after it is copied out of the package', async (t) => {
   const { folder } = application;
   cpSync(join(folder, 'node_modules', 'quorate', 'examples'), join(folder, 'module', 'examples'), { recursive: true });
   await (await start(t, TSX, 'module/examples/lock/main.ts')).printed(/^seat 1 sold by /m, PATIENCE_MS);
 });
 
-test('tsx watch runs a node again when its program has changed', async (t) => {
+test('tsx watch restarts a node when its source changes', async (t) => {
   const write = (word: string): string =>
     application.write('module/watched.ts', `${WATCHED}console.log('${word}', node.threads);`);
   const program = await start(t, TSX, 'watch', '--clear-screen=false', write('first'));
@@ -148,7 +142,7 @@ test('tsx watch runs a node again when its program has changed', async (t) => {
     write('second');
     await program.printed(/^second 1$/m, PATIENCE_MS);
   } finally {
-    // tsx takes the node along only when it is asked to end.
+    // tsx stops its child process only on a graceful shutdown.
     program.kill('SIGTERM');
     await program.ended();
   }

@@ -1,6 +1,6 @@
 /**
- * The ways in which people load and run their programs, each with the real tool and its default options: a service
- * starts, takes a lock, and asks a singleton.
+ * Tests the package with real bundlers, test runners and package managers, using their default options. The application
+ * starts a node, acquires a lock and calls a singleton.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -29,7 +29,7 @@ const IMPORTS = `
 import { Paxtor, startQuorate, withLock } from 'quorate';
 import { GenServer, Next } from 'quorate/supervisors';
 `;
-/** Starts, says what it got, and stops. */
+/** Starts the node, prints the results and stops the node. */
 const MAIN = `
 async function main() {
   const quorate = await start();
@@ -40,7 +40,7 @@ async function main() {
 void main();
 `;
 const REQUIRES = IMPORTS.replace(/import (.*) from (.*);/g, 'const $1 = require($2);');
-/** For Vitest and Jest. */
+/** The test file for Vitest and Jest. */
 const TEST = `
 test('the service', async () => {
   const quorate = await start();
@@ -58,7 +58,7 @@ export async function GET() {
 const PNPM = 'pnpm@10';
 const DONE = /^held 1 threads 1\nstopped$/m;
 
-/** Code of the program itself on the other threads. */
+/** An application that runs its own code on worker threads. */
 const PLACED = `
 import { isMainThread } from 'node:worker_threads';
 import { startQuorate } from 'quorate';
@@ -94,7 +94,7 @@ describe('loaders', () => {
     return startProgram(t, process.execPath, args, { ERL_EPMD_PORT: String(await freePort()) }, cwd);
   }
 
-  /** Bundles a program into one file in a folder where nothing else is. */
+  /** Bundles an application into a single file in an otherwise empty directory. */
   function bundle(t: TestContext, text: string, format: 'esm' | 'cjs', ...more: readonly string[]): string {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-one-file-'));
     t.after(() => rmSync(folder, { recursive: true }));
@@ -108,14 +108,14 @@ describe('loaders', () => {
   }
 
   for (const format of ['esm', 'cjs'] as const) {
-    test(`one file made by esbuild (${format}), started from anywhere`, async (t) => {
+    test(`an esbuild bundle runs from any working directory (${format})`, async (t) => {
       const file = bundle(t, IMPORTS + START + MAIN, format);
       const elsewhere = join(file, '..', 'elsewhere');
       mkdirSync(elsewhere);
       await (await start(t, elsewhere, file)).printed(DONE);
     });
 
-    test(`two copies in such a file say so, and one does not (${format})`, async (t) => {
+    test(`a bundle emits the QUORATE_COPIES warning only if it contains two copies (${format})`, async (t) => {
       const modules = join(application.folder, 'node_modules');
       cpSync(join(modules, 'quorate'), join(modules, 'another'), { recursive: true });
       for (const second of ['quorate', 'another']) {
@@ -127,30 +127,30 @@ describe('loaders', () => {
     });
   }
 
-  test('such a file that imports and requires one installation is told of that', async (t) => {
+  test('a bundle that both imports and requires quorate gets a warning with that cause', async (t) => {
     const text = "import * as a from 'quorate'; globalThis.both = [a, require('quorate')];";
     const program = await start(t, tmpdir(), bundle(t, text, 'cjs'));
     assert.equal(await program.ended(), 0, program.output());
     assert.match(program.output(), /QUORATE_COPIES.*both imports and requires.*--external:quorate/);
   });
 
-  test('one file made by esbuild whose own code runs on all threads', async (t) => {
+  test('an esbuild bundle can run its own code on all threads', async (t) => {
     const program = await start(t, tmpdir(), bundle(t, PLACED, 'esm'));
     assert.equal(await program.ended(), 0, program.output());
     assert.equal(program.output(), 'server true false 2\noffload true\n');
   });
 
-  test('a bundler that was told to leave out what threads need: the start says what to give it', async (t) => {
+  test('a bundle without the code for worker threads fails to start and names the bundler option', async (t) => {
     const program = await start(t, tmpdir(), bundle(t, IMPORTS + START + MAIN, 'esm', '--conditions=production'));
     assert.notEqual(await program.ended(), 0);
     assert.match(program.output(), /LocalNode\.start: quorate was bundled without .*esbuild --conditions=module/);
   });
 
-  test('require()', async (t) => {
+  test('a CommonJS application can require the package', async (t) => {
     await (await start(t, tmpdir(), application.write('required/app.cjs', REQUIRES + START + MAIN))).printed(DONE);
   });
 
-  test('node --watch runs a service again when it has changed', async (t) => {
+  test('node --watch restarts a service when its source changes', async (t) => {
     const write = (word: string): string =>
       application.write('app/watched.js', `${IMPORTS + START}await start();\nconsole.log('${word}', await use());`);
     const program = await start(t, application.folder, '--watch', write('first'));
@@ -159,32 +159,32 @@ describe('loaders', () => {
       write('second');
       await program.printed(/^second held 1$/m, 20_000);
     } finally {
-      // It takes the service along only when it is asked to end.
+      // The watcher stops its child process only on a graceful shutdown.
       program.kill('SIGTERM');
       await program.ended();
     }
   });
 
-  test('Vitest', async (t) => {
+  test('a node runs in a Vitest test', async (t) => {
     application.write('app/service.test.js', `import { expect, test } from 'vitest';${IMPORTS + START + TEST}`);
     const program = await start(t, application.folder, 'node_modules/vitest/vitest.mjs', 'run', '--root=app');
     assert.equal(await program.ended(), 0, program.output());
   });
 
-  test('Jest', async (t) => {
+  test('a node runs in a Jest test', async (t) => {
     application.write('required/service.test.js', REQUIRES + START + TEST);
     const program = await start(t, application.folder, 'node_modules/jest/bin/jest.js', '--rootDir=required');
     assert.equal(await program.ended(), 0, program.output());
   });
 
-  test('imported and required where these are two copies', async (t) => {
+  test('importing and requiring the package emits a warning if that loads two copies', async (t) => {
     const code = `${IMPORTS} (await import('node:module')).createRequire(import.meta.url)('quorate');`;
     const flags = ['--no-experimental-require-module'].filter((flag) => process.allowedNodeEnvironmentFlags.has(flag));
     const program = await start(t, application.folder, ...flags, application.write('both/app.mjs', code));
     await program.printed(/QUORATE_COPIES.*both imported and required/);
   });
 
-  test('installed by pnpm', async (t) => {
+  test('the package works when pnpm installs it', async (t) => {
     const pnpm = await installPackage([], [PNPM], application.tarball);
     t.after(pnpm.remove);
     const file = pnpm.write('app/app.mjs', IMPORTS + START + MAIN);
@@ -195,7 +195,7 @@ describe('loaders', () => {
     await (await start(t, cwd, file)).printed(DONE);
   });
 
-  test('Next.js in development: a module that is evaluated again goes on with the node and its processes', async (t) => {
+  test('a module that next dev reloads keeps using the running node and its processes', async (t) => {
     const next = await installPackage([], NEXT, application.tarball);
     t.after(next.remove);
     next.write('next.config.mjs', "export default { serverExternalPackages: ['quorate'] };");

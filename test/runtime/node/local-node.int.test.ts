@@ -1,3 +1,4 @@
+/** Tests starting real nodes, and links, monitors and spawns between them. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -73,7 +74,7 @@ for (const threads of [0, 1]) {
       self.send(ends, reason);
       const down = await self.receive(isDown(ref), PATIENCE);
       assert.deepEqual(down.reason, reason);
-      assert.equal(down.ref, ref, 'it can be the key of a Map');
+      assert.equal(down.ref, ref, 'the reference keeps its identity, so it can be a Map key');
       assert.deepEqual((await self.receive(isExit(ends), PATIENCE)).reason, reason);
       self.exit(killed, Exit.kill);
       assert.equal((await self.receive(isExit(killed), PATIENCE)).reason, Exit.killed);
@@ -87,7 +88,7 @@ for (const threads of [0, 1]) {
   });
 }
 
-test('another node can start what the application registered, and nothing else', async (t) => {
+test('another node can spawn only the functions that the application registered', async (t) => {
   const epmdPort = await freePort();
   const node = await startNode(t, epmdPort, 1);
   await startNodeProgram(t, { name: OTHER, cookie, epmdPort, threads: 1 });
@@ -109,7 +110,7 @@ test('another node can start what the application registered, and nothing else',
   });
 });
 
-test('what every Erlang node asks others for is there again after another node has ended it', async (t) => {
+test('net_kernel and rex are restarted after another node kills them', async (t) => {
   const epmdPort = await freePort();
   const [asker, asked] = [await startNode(t, epmdPort, 0), await startNode(t, epmdPort, 1, OTHER)];
   assert.ok(await asker.connect(OTHER));
@@ -131,7 +132,7 @@ test('what every Erlang node asks others for is there again after another node h
   }
 });
 
-test('a node that is not there is noconnection at once, and a wrong cookie never gets in', async (t) => {
+test('monitoring an unknown node or a node with a different cookie yields noconnection', async (t) => {
   const epmdPort = await freePort();
   const node = await startNode(t, epmdPort, 1);
   const stranger = await LocalNode.start({
@@ -154,7 +155,7 @@ test('a node that is not there is noconnection at once, and a wrong cookie never
   assert.deepEqual(node.nodes(), []);
 });
 
-test('a name that another node has, and a port in use, are refused with what to do', async (t) => {
+test('a node fails to start with name_taken or port_in_use if its name or port is in use', async (t) => {
   const epmdPort = await freePort();
   const node = await startNode(t, epmdPort, 0);
   await assert.rejects(
@@ -168,7 +169,7 @@ test('a name that another node has, and a port in use, are refused with what to 
   );
 });
 
-test('a node whose former life still has its name and its port, though it was killed, waits for them', async (t) => {
+test('a starting node waits until its predecessor has released the name and the port', async (t) => {
   const epmdPort = await freePort();
   await startNode(t, epmdPort, 0);
   const former = await startNodeProgram(t, { name: OTHER, cookie, epmdPort });
@@ -187,7 +188,7 @@ test('a node whose former life still has its name and its port, though it was ki
   assert.equal(node.port, port);
 });
 
-test('who hears nodeup finds the node in nodes(), and who hears nodedown does not', async (t) => {
+test('nodes() is already up to date when nodeup and nodedown are emitted', async (t) => {
   const epmdPort = await freePort();
   const [node, other] = [await startNode(t, epmdPort, 1), await startNode(t, epmdPort, 0, OTHER)];
   const seen: boolean[] = [];
@@ -202,7 +203,7 @@ test('who hears nodeup finds the node in nodes(), and who hears nodedown does no
   assert.deepEqual(new Set(seen), new Set([true]));
 });
 
-test('a node that is to listen on the port of EPMD is told so', async () => {
+test('a node refuses to listen on the port of EPMD', async () => {
   const port = await freePort();
   const options = { name: OTHER, cookie: 'secret', threads: 0, epmd: { port }, listen: { port } };
   await assert.rejects(LocalNode.start(options), badarg({ condition: 'port_of_epmd' }));

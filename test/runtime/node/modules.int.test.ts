@@ -1,5 +1,5 @@
 /**
- * Where the module of a spawn or an offloaded call comes from: each way in a program of its own, outside of this
+ * Tests how the modules of spawns and offloaded calls are resolved. Each test runs its own application outside this
  * repository.
  */
 import assert from 'node:assert/strict';
@@ -11,7 +11,7 @@ import { packageRoot } from '../../kit/package.ts';
 import { startProgram } from '../../kit/programs.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 
-/** Writes an application that has quorate installed; returns its folder. */
+/** Writes an application that has quorate installed, and returns its directory. */
 function createApplication(t: TestContext, files: Readonly<Record<string, string>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'application-'));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -40,7 +40,7 @@ export async function answer(self, owner, what) { self.send(owner, [what, self.p
 export function double(n) { return 2 * n; }
 `;
 
-/** Starts `answer` of each module everywhere and prints what came back. */
+/** For each module, spawns `answer` on every kind of thread and offloads `double`, and prints the results. */
 const MAIN = `
 import { LocalNode } from 'quorate/runtime';
 const [specifiers, ...more] = process.argv.slice(2);
@@ -91,7 +91,7 @@ const PACKAGES = [
   'application/workers/own',
 ];
 
-test('a file URL, an absolute path, and a package as the application has it installed', async (t) => {
+test('a module can be a file URL, an absolute path or an installed package', async (t) => {
   const folder = createApplication(t, { ...PACKAGE, 'worker.js': WORKER });
   const specifiers = [new URL(`file://${folder}/worker.js`).href, `${folder}/worker.js`, ...PACKAGES];
   const output = await run(t, folder, ['./main.js', specifiers.join(' ')]);
@@ -100,7 +100,7 @@ test('a file URL, an absolute path, and a package as the application has it inst
   assert.match(await run(t, folder, ['./main.js', '@scope/many/jobs/other']), /^module_not_found /m);
 });
 
-test('a package that is looked up from where the application says', async (t) => {
+test('resolveFrom sets where packages are looked up', async (t) => {
   const elsewhere = createApplication(t, PACKAGE);
   const folder = createApplication(t, { 'main.js': MAIN });
   const options = JSON.stringify({ resolveFrom: `file://${elsewhere}/` });
@@ -108,18 +108,18 @@ test('a package that is looked up from where the application says', async (t) =>
   assert.doesNotMatch(await run(t, folder, ['./main.js', 'esm-only/worker']), EVERYWHERE);
 });
 
-test('what cannot be found is named, on each thread', async (t) => {
-  const folder = createApplication(t, { 'main.js': MAIN, 'bad.js': 'throw new Error("bad at heart")' });
+test('the error for a missing or failing module names that module, on every thread', async (t) => {
+  const folder = createApplication(t, { 'main.js': MAIN, 'bad.js': 'throw new Error("broken module")' });
   const missing = await run(t, folder, ['./main.js', 'not-installed/worker']);
   assert.equal((missing.match(/^module_not_found .*cannot find not-installed\/worker/gm) ?? []).length, 3, missing);
   assert.match(missing, /^offload module_not_found offload: cannot find not-installed\/worker/m);
   const bad = await run(t, folder, ['./main.js', `${folder}/bad.js`]);
-  assert.equal((bad.match(/^module_failed .*bad\.js: bad at heart/gm) ?? []).length, 3, bad);
+  assert.equal((bad.match(/^module_failed .*bad\.js: broken module/gm) ?? []).length, 3, bad);
   const relative = await run(t, folder, ['./main.js', './bad.js'.replace('./', '../')]);
   assert.equal((relative.match(/^badarg .*\.\.\/bad\.js/gm) ?? []).length, 3, relative);
 });
 
-/** As tsx does: \`node --import LOADER app.ts\`, whose hooks compile TypeScript. This one knows one annotation. */
+/** A minimal TypeScript loader that is used like tsx, with `node --import`. It strips only the annotation `: any`. */
 const LOADER = {
   'loader.js': `import { register } from 'node:module'; register('./hooks.js', import.meta.url);`,
   'hooks.js': `
@@ -132,7 +132,7 @@ export async function load(url, context, next) {
 }`,
 };
 
-test('TypeScript, by the loader that the program was started with', async (t) => {
+test('threads load TypeScript through the loader that the application was started with', async (t) => {
   const typed = WORKER.replace('self, owner, what', 'self: any, owner: any, what: any').replace('(n)', '(n: any)');
   const folder = createApplication(t, {
     ...LOADER,
@@ -141,13 +141,13 @@ test('TypeScript, by the loader that the program was started with', async (t) =>
   });
   const loader = `file://${folder}/loader.js`;
   assert.match(await run(t, folder, ['--import', loader, './main.ts', `${folder}/worker.ts`]), EVERYWHERE);
-  // Newer versions of Node strip types by themselves.
+  // Newer versions of Node.js strip types by default.
   const plain = process.allowedNodeEnvironmentFlags.has('--strip-types') ? ['--no-strip-types'] : [];
   const without = await run(t, folder, [...plain, `${folder}/main.ts`, `${folder}/worker.ts`]);
   assert.doesNotMatch(without, EVERYWHERE);
 });
 
-test('a bundled program gives its own thread entry, in which modules have names', async (t) => {
+test('a bundled application can supply a thread entry that registers modules by name', async (t) => {
   const folder = createApplication(t, {
     'worker.js': WORKER,
     'thread.js': `
@@ -164,10 +164,10 @@ ${MAIN.replace("...JSON.parse(more[0] ?? '{}')", "threadEntry: new URL('./thread
   );
 });
 
-test('preloaded modules are there before any process, on every worker thread; one that cannot be loaded refuses the start', async (t) => {
+test('preloaded modules run before any process on each worker thread, and a failing one fails the start', async (t) => {
   const folder = createApplication(t, {
     'prepare.js': 'globalThis.prepared = "ready";',
-    'bad.js': 'throw new Error("bad at heart")',
+    'bad.js': 'throw new Error("broken module")',
     'worker.js': WORKER.replace('[what,', '[globalThis.prepared ?? "not ready",'),
     'main.js': MAIN.replace('...JSON', 'preload: [new URL(process.argv.at(-1), import.meta.url)], ...JSON'),
   });
@@ -176,9 +176,9 @@ test('preloaded modules are there before any process, on every worker thread; on
   assert.match(await run(t, folder, ['./main.js', `${folder}/worker.js`, '{}', 'bad.js']), /module_failed/);
 });
 
-test('a thread that cannot start refuses the start, with the reason', async (t) => {
+test('a node fails to start, with the cause, if one of its threads cannot start', async (t) => {
   const folder = createApplication(t, {
-    'throws.js': 'throw new Error("bad at heart")',
+    'throws.js': 'throw new Error("broken module")',
     'exits.js': 'process.exit(3)',
     'main.js': `
 import { LocalNode } from 'quorate/runtime';
@@ -188,11 +188,11 @@ console.log(node.code, node.details.condition, node.details.why);`,
   });
   const start = (option: string, module: string): Promise<string> => run(t, folder, ['./main.js', option, module]);
   assert.match(await start('threadEntry', 'missing.js'), /^thread_ended thread_failed .*missing\.js/m);
-  assert.match(await start('threadEntry', 'throws.js'), /^thread_ended thread_failed bad at heart/m);
+  assert.match(await start('threadEntry', 'throws.js'), /^thread_ended thread_failed broken module/m);
   assert.match(await start('preload', 'exits.js'), /^thread_ended thread_failed .*code: 3/m);
 });
 
-test('a thread that loads the program itself, which would start its node again there, says so at once', async (t) => {
+test('a worker thread that loads the main module and would start a second node fails with an explanation', async (t) => {
   const folder = createApplication(t, {
     'main.js': `
 import { LocalNode } from 'quorate/runtime';
@@ -205,7 +205,7 @@ await node.stop();`,
 });
 
 test(
-  'a thread whose modules never end loading is ended, and the start says which they are',
+  'a node fails to start, naming the modules, if a thread never finishes loading them',
   { skip: unlessSoak },
   async (t) => {
     const folder = createApplication(t, {

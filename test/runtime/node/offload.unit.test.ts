@@ -1,3 +1,4 @@
+/** Tests `offload`, which runs a function on a separate thread. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -17,7 +18,7 @@ for (const threads of [0, 2]) {
     });
     after(() => node.stop());
 
-    test('gives its result, and leaves the calling thread free meanwhile', async () => {
+    test('offload returns the result without blocking the calling thread', async () => {
       let turns = 0;
       const ticking = setInterval(() => (turns += 1), 1);
       assert.equal(await node.offload(placed, 'fibonacci', [27]), 196_418);
@@ -25,7 +26,7 @@ for (const threads of [0, 2]) {
       assert.ok(turns > 1, `${turns} turns`);
     });
 
-    test('takes and gives terms as they are sent between processes', () =>
+    test('arguments and results are passed as terms, like messages', () =>
       node.run(async (self) => {
         const terms = [atom('a'), tuple(1, 'b'), self.pid, 10n, new Map([[1, 2]]), new Date(5), undefined];
         assert.ok(equalTerms(await node.offload(placed, 'echoAll', terms), terms));
@@ -33,14 +34,14 @@ for (const threads of [0, 2]) {
         assert.ok(!equalTerms(await node.offload(placed, 'echoAll', terms), terms.toReversed()));
       }));
 
-    test('rejects with what the function throws', () =>
+    test('offload rejects with the error that the function throws', () =>
       assert.rejects(node.offload(placed, 'fail'), (error: Error) => {
         assert.ok(error instanceof RangeError);
         assert.equal(error.message, 'out of range');
         return hasCode(error, 'too_far');
       }));
 
-    test('names what is missing or cannot be sent', async () => {
+    test('a missing module, a missing function and an unsendable value each have their own error code', async () => {
       const missing = new URL('../nowhere.js', import.meta.url).href;
       await assert.rejects(
         node.offload(missing, 'f'),
@@ -52,7 +53,7 @@ for (const threads of [0, 2]) {
       await assert.rejects(node.offload(placed, 7 as never), (error) => hasCode(error, 'badarg'));
     });
 
-    test('aborting it stops even an endless loop, and what waits in the queue', async () => {
+    test('aborting stops an endless loop and cancels queued calls', async () => {
       const abort = new AbortController();
       const works = [1, 2, 3, 4].map(() => node.offload(placed, 'loopAtOnce', [], { signal: abort.signal }));
       const settled = Promise.allSettled(works);
@@ -67,7 +68,7 @@ for (const threads of [0, 2]) {
       assert.equal(await node.offload(placed, 'fibonacci', [10]), 55);
     });
 
-    test('ends with the process that asked for it', () =>
+    test('a call is aborted when the calling process exits', () =>
       node.run(async (self) => {
         let came: unknown;
         const [pid, ref] = self.spawnMonitor(async () => {
@@ -79,13 +80,13 @@ for (const threads of [0, 2]) {
         assert.ok(hasCode(came, 'aborted'));
       }));
 
-    test('a thread that ends under it is said to have ended, and the next call is served', async () => {
+    test('a call rejects with thread_ended if its thread exits, and the next call succeeds', async () => {
       await assert.rejects(node.offload(placed, 'endThread'), (error) => hasCode(error, 'thread_ended'));
       assert.equal(await node.offload(placed, 'fibonacci', [10]), 55);
     });
 
     if (threads > 0) {
-      test('processes of other threads offload too, errors included', () =>
+      test('processes on worker threads get the results and errors of their offloaded calls', () =>
         node.run(async (self) => {
           const came: unknown[] = [];
           for (const exported of ['fibonacci', 'fail', 'endThread', 'nope']) {

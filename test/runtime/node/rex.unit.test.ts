@@ -1,3 +1,4 @@
+/** Tests `rex`, the server that handles calls from Erlang's `rpc` module. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, tuple, type Self } from '../../../runtime/index.ts';
@@ -10,7 +11,7 @@ import { until } from '../../kit/wait.ts';
 
 for (const [kind, expected] of Object.entries({ call: [1, 2, 3], block_call: [1, 1, 1] })) {
   test(
-    `three of rpc:${kind} find ${expected.join(', ')} at work`,
+    `three concurrent rpc:${kind} requests see ${expected.join(', ')} calls running`,
     inProcess(async (self) => {
       let working = 0;
       const work = async (own: Self): Promise<number> => {
@@ -28,7 +29,7 @@ for (const [kind, expected] of Object.entries({ call: [1, 2, 3], block_call: [1,
 }
 
 test(
-  'a call whose process is ended by a link is answered with the reason',
+  'a call whose process is killed by a link gets the exit reason as its reply',
   inProcess(async (self) => {
     const linked = (own: Self): Promise<unknown> => {
       own.spawn((other) => other.exit('boom'), { link: true });
@@ -47,7 +48,7 @@ test(
 );
 
 test(
-  'a call is answered to its alias, also where that is the first of a list',
+  'the reply to a call goes to its alias, even if the alias is the head of a list',
   inProcess(async (self) => {
     startRex(innerOf(self).scheduler, { host: { work: () => 7 } });
     await until(() => self.whereis('rex') !== undefined);

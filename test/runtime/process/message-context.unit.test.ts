@@ -1,4 +1,4 @@
-/** What goes along with messages, for who follows a request from process to process. */
+/** Tests the trace context that travels with messages from process to process. */
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { setFollower, type Step } from '../../../runtime/process/tracing.ts';
@@ -11,7 +11,7 @@ import { inProcess } from '../../kit/scheduler.ts';
 
 afterEach(() => setFollower(null));
 
-/** Notes the steps, and sends `carried` along. */
+/** Installs trace hooks that attach `carried` to each message, and returns the steps that they record. */
 function followWith(carried: unknown): Step[] {
   const steps: Step[] = [];
   setFollower({
@@ -25,7 +25,7 @@ function followWith(carried: unknown): Step[] {
 }
 
 test(
-  'a message has what its sender sends along, in whichever order messages are taken, and a timeout has nothing',
+  "each message carries its sender's context, in any order of receiving, and a timeout clears the context",
   inProcess(async (self) => {
     const inner = innerOf(self);
     followWith('one');
@@ -46,7 +46,7 @@ test(
 );
 
 test(
-  'what leaves the thread is as ever unless something goes along',
+  'an outgoing signal has a context field only if there is a context',
   inProcess(async (self, scheduler) => {
     const sent: Signal[] = [];
     scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };

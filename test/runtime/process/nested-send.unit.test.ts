@@ -1,4 +1,4 @@
-/** A message is read while it is written into a buffer that all processes of a thread share. */
+/** Tests sends from a getter, which runs while its message is being encoded into the thread's shared buffer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalNode } from '../../../runtime/index.ts';
@@ -6,7 +6,7 @@ import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 
 for (const threads of [0, 1])
-  test(`a getter that sends costs no message: ${threads} threads`, async (t) => {
+  test(`a getter that sends a message during encoding causes no message loss (threads: ${threads})`, async (t) => {
     const common = { cookie: 's', epmd: { port: await freePort() }, logger: false } as const;
     const near = await LocalNode.start({ ...common, name: 'near@127.0.0.1', threads });
     const far = await LocalNode.start({ ...common, name: 'far@127.0.0.1', threads: 0 });

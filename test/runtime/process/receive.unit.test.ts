@@ -1,3 +1,4 @@
+/** Tests message order, selective receive, timeouts and event loop fairness on one thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
@@ -35,7 +36,7 @@ test(
 );
 
 test(
-  'a receive that waits looks at each newcomer once and keeps what it refused',
+  'a waiting receive tests each new message once and keeps those that do not match',
   inProcess(async (self) => {
     let seen = 0;
     self.sendAfter(1, self.pid, 'x');
@@ -52,7 +53,7 @@ test(
 );
 
 test(
-  'who waits for an answer does not look at what was there before the question',
+  'waiting for a reply skips the messages that arrived before the request',
   inProcess(async (self) => {
     for (let i = 0; i < 1000; i++) self.send(self.pid, i);
     const process = innerOf(self);
@@ -73,7 +74,7 @@ test(
 );
 
 test(
-  'a message is found when the one before it was taken out of the mailbox meanwhile',
+  'a waiting receive finds a message after the preceding message was removed from the mailbox',
   inProcess(async (self) => {
     const { scheduler } = innerOf(self);
     const child = self.spawn(async (other) => void (await other.receive()));
@@ -83,7 +84,7 @@ test(
     assert.equal(self.processInfo().messageQueueLen, 1);
     self.demonitor(ref, { flush: true });
     assert.equal(self.processInfo().messageQueueLen, 0);
-    // The turn is used up: what comes now is looked at in the next one.
+    // Use up the turn's budget, so that the next messages are matched in a later turn.
     while (scheduler.spendTurn());
     self.send(self.pid, 'other');
     self.send(self.pid, 'last');
@@ -93,7 +94,7 @@ test(
 );
 
 test(
-  'a receive with a timeout rejects with timeout, or resolves to what was asked for instead',
+  'a receive that times out rejects with timeout, or resolves to the otherwise value',
   inProcess(async (self) => {
     await assert.rejects(self.receive({ timeoutMs: 1 }), (error) => hasCode(error, 'timeout'));
     assert.equal(await self.receive({ timeoutMs: 0, otherwise: 'none' }), 'none');
@@ -103,7 +104,7 @@ test(
 );
 
 test(
-  'a message that comes in time cancels the timeout',
+  'a message that arrives in time cancels the timeout',
   inProcess(async (self) => {
     self.sendAfter(1, self.pid, 'early');
     assert.equal(await self.receive({ timeoutMs: 5000 }), 'early');
@@ -111,7 +112,7 @@ test(
 );
 
 test(
-  'a message that comes in the very millisecond of the timeout cancels it',
+  'a message that arrives in the same millisecond as the timeout is received',
   inProcess(async (self) => {
     for (let i = 0; i < 10; i++) {
       self.sendAfter(2, self.pid, 'just in time');
@@ -137,7 +138,7 @@ test(
 );
 
 test(
-  'two receives of one process at a time are refused',
+  'a second concurrent receive in one process throws receive_pending',
   inProcess(async (self) => {
     const first = self.receive();
     assert.throws(
@@ -150,7 +151,7 @@ test(
 );
 
 test(
-  'a receiver never sees what the sender changes later',
+  'a receiver does not see changes that the sender makes after sending',
   inProcess(async (self) => {
     const message = { list: [1, 2], map: new Map([['k', { deep: true }]]) };
     const pair = tuple(atom('pair'), message);
@@ -164,7 +165,7 @@ test(
 );
 
 test(
-  'what cannot be sent is refused with the path to it, at the sender',
+  'sending an unsendable value throws in the sender, with the path to the value',
   inProcess(async (self) => {
     assert.throws(
       () => self.send(self.pid, { users: [{ name: 'x' }, { socket: () => 1 }] }),
@@ -174,7 +175,7 @@ test(
   }),
 );
 
-test('two processes that talk without pause leave the event loop its turns', async () => {
+test('processes that exchange messages continuously do not starve the event loop', async () => {
   const scheduler = createTestScheduler();
   const echo = scheduler.spawn(async (self) => {
     for (;;) self.send((await self.receive()) as never, self.pid);
@@ -190,7 +191,7 @@ test('two processes that talk without pause leave the event loop its turns', asy
   scheduler.stop('test over');
 });
 
-test('a turn that is used up delays messages but loses and reorders none', async () => {
+test('an exhausted turn budget delays messages without losing or reordering them', async () => {
   const scheduler = createTestScheduler();
   const got = await new Promise<unknown[]>((resolve) => {
     const sink = scheduler.spawn(async (self) => {
@@ -213,7 +214,7 @@ test('a turn that is used up delays messages but loses and reorders none', async
 });
 
 test(
-  'a predicate that is async, or that was to be called, takes nothing',
+  'an async predicate or an uncalled predicate factory rejects with badarg and consumes no message',
   inProcess(async (self) => {
     for (const wrong of [() => Promise.resolve(false), isDown]) {
       const waiting = self.receive(wrong as never);
@@ -226,7 +227,7 @@ test(
 );
 
 test(
-  'a pid shows nothing of its process, as when Node prints an uncaught error',
+  'inspecting a pid does not reveal the mailbox of its process',
   inProcess(async (self) => {
     self.send(self.pid, 'secret');
     assert.doesNotMatch(inspect(self.pid, { customInspect: false, depth: 5 }), /secret/);
@@ -235,7 +236,7 @@ test(
 );
 
 test(
-  'older mail is not searched for the DOWN of the latest monitor, also when the mail just before it is gone',
+  'the search for the DOWN of the latest monitor skips older messages, even if the preceding one was removed',
   inProcess(async (self) => {
     let looks = 0;
     const watched = new Proxy({}, { getPrototypeOf: () => (looks++, null) });
@@ -251,6 +252,6 @@ test(
     self.demonitor(latest, { flush: true });
     assert.deepEqual([looks, self.messageQueueLen], [0, 2]);
     await self.receive(isDown(earlier), { timeoutMs: 5000 });
-    assert.ok(looks > 0, 'a search is seen');
+    assert.ok(looks > 0, 'the test detects a scan of the mailbox');
   }),
 );

@@ -1,3 +1,4 @@
+/** Tests `RefTable`, a table keyed by references. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom } from '../../../runtime/index.ts';

@@ -1,3 +1,4 @@
+/** Tests links, monitors, names, aliases and timers on one thread. */
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -17,7 +18,7 @@ async function downReason(self: Self, pid: Pid): Promise<unknown> {
 }
 
 test(
-  'a monitor tells why: normal for a return, the reason for an exit, noproc for the dead',
+  'a DOWN has the reason normal after a return, the given reason after an exit, and noproc for a dead process',
   inProcess(async (self) => {
     assert.equal(
       await downReason(
@@ -47,7 +48,7 @@ test(
 );
 
 test(
-  'an uncaught error is {Error, Stack}, another thrown value {{nocatch, V}, Stack}',
+  'the exit reason is {Error, Stack} for an uncaught error, and {{nocatch, V}, Stack} for another thrown value',
   inProcess(async (self) => {
     const failed = await downReason(
       self,
@@ -63,7 +64,7 @@ test(
         throw 5 as unknown as Error;
       }),
     );
-    // The stack of what is no Error is not known, but the reason has the shape that everybody expects.
+    // A value that is not an Error has no stack, so the reason gets a placeholder stack of the usual shape.
     assert.deepEqual(thrown, tuple(tuple(atom('nocatch'), 5), [tuple(atom('js'), atom('call'), 0, [])]));
     const error = await downReason(
       self,
@@ -76,7 +77,7 @@ test(
 );
 
 test(
-  'an abnormal exit takes linked processes along, and they theirs; normal does not',
+  'an abnormal exit propagates through a chain of links, and a normal exit does not',
   inProcess(async (self) => {
     const last = self.spawn(waits);
     const middle = self.spawn(async (other) => {
@@ -103,7 +104,7 @@ test(
 );
 
 test(
-  'a process that traps exits gets them as messages; kill cannot be trapped and shows as killed',
+  'a process that traps exits receives them as messages, but kill cannot be trapped and is reported as killed',
   inProcess(async (self) => {
     self.trapExit(true);
     const child = self.spawnLink((other) => other.exit(boom));
@@ -115,7 +116,7 @@ test(
 );
 
 test(
-  'linking to the dead is noproc: an error, or a message when trapping',
+  'linking to a dead process throws noproc, or delivers it as a message if the caller traps exits',
   inProcess(async (self) => {
     const dead = self.spawn(() => 1);
     await downReason(self, dead);
@@ -130,7 +131,7 @@ test(
 );
 
 test(
-  'unlink and demonitor end the relation',
+  'no exit signal or DOWN arrives after unlink and demonitor',
   inProcess(async (self) => {
     const child = self.spawnLink(waits);
     self.unlink(child);
@@ -166,7 +167,7 @@ test(
 );
 
 test(
-  'names: one process has one, one name has one process, and the dead give it back',
+  'a process has at most one name, a name has at most one process, and an exit frees the name',
   inProcess(async (self) => {
     const child = self.spawn(waits, { name: 'worker' });
     assert.equal(self.whereis('worker'), child);
@@ -191,7 +192,7 @@ test(
 );
 
 test(
-  'an alias takes messages until it ends; a replyDemonitor alias takes one',
+  'an alias receives messages until it is deactivated, and a replyDemonitor alias receives only one',
   inProcess(async (self) => {
     const plain = self.alias();
     self.send(plain, 1);
@@ -210,7 +211,7 @@ test(
 );
 
 test(
-  'an ended process does nothing any more: its self throws, its receive never settles, its signal has fired',
+  'after a process exits, its methods throw, its receive never settles and its signal is aborted',
   inProcess(async (self) => {
     let kept: Self | undefined;
     let settled = false;
@@ -234,7 +235,7 @@ test(
 );
 
 test(
-  'timers send once, can be cancelled, and say what was left',
+  'timers fire in order, and cancelling a timer returns the remaining time',
   inProcess(async (self) => {
     const late = self.sendAfter(60_000, self.pid, 'late');
     const left = self.cancelTimer(late);
@@ -248,7 +249,7 @@ test(
 );
 
 test(
-  'a demonitor by a name that has moved finds its monitor, without a look at all that the same node watches',
+  "a demonitor by an unregistered name finds its monitor without scanning the node's other monitors",
   inProcess(async (self) => {
     const { scheduler } = innerOf(self);
     const node = atom('far@host');

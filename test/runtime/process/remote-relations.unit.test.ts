@@ -1,4 +1,4 @@
-/** What other nodes are told in the place of a thread that is gone. */
+/** Tests the signals that are sent to other nodes on behalf of a dead thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TermReader } from '../../../runtime/codec/term-reader.ts';
@@ -8,7 +8,7 @@ import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';
 import { FarRelations } from '../../../runtime/thread/far-relations.ts';
 
-test('who links to or monitors a process that has ended before its thread gets noproc, and not the reason of the thread', () => {
+test("remote links and monitors get noproc, not the thread's reason, for a process that exited before its thread", () => {
   const [here, there] = [atom('here@host'), atom('there@host')];
   const [living, dead, from] = [new Pid(here, 1, 1, 1), new Pid(here, 2, 1, 1), new Pid(there, 1, 0, 1)];
   const relations = new FarRelations((pid) => pid === living);

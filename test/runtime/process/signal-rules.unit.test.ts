@@ -1,4 +1,4 @@
-/** Corner cases of monitors, sends and spawns, each as OTP 25 was seen to do it. */
+/** Tests corner cases of monitors, sends and spawns against the behavior observed on OTP 25. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -18,7 +18,7 @@ async function drain(self: Self): Promise<unknown[]> {
 }
 
 test(
-  'flush takes the first message that has the shape of a DOWN with that reference, and only after the monitor fired',
+  'flush removes the first message shaped like a DOWN with that reference, but only if the monitor is inactive',
   inProcess(async (self) => {
     const child = self.spawn(waits);
     const ref = self.monitor(child);
@@ -33,7 +33,7 @@ test(
 );
 
 test(
-  'flush leaves the DOWN of other monitors of the same process',
+  'flush keeps the DOWN messages of other monitors of the same process',
   inProcess(async (self) => {
     const child = self.spawn(waits);
     const [first, second] = [self.monitor(child, { tag: undefined }), self.monitor(child, { tag: boom })];
@@ -46,12 +46,12 @@ test(
 );
 
 test(
-  'a process that monitors itself, by pid or by name, gets a reference and neither monitor nor alias',
+  'a process that monitors itself gets a reference, but no monitor or alias is created',
   inProcess(async (self) => {
     self.register('me');
     for (const target of [self.pid, 'me']) {
       const ref = self.monitor(target, { alias: 'explicitUnalias' });
-      self.send(ref, 'nobody gets this');
+      self.send(ref, 'dropped');
       assert.deepEqual(self.processInfo().monitors, []);
       assert.equal(self.demonitor(ref, { info: true }), false);
       assert.equal(self.unalias(ref), false);
@@ -61,7 +61,7 @@ test(
 );
 
 test(
-  'nobody can have the name undefined: a monitor of it fires at once, a message to it is dropped',
+  'a monitor of the name undefined fires at once, and a message to that name is dropped',
   inProcess(async (self) => {
     const nobody = tuple(undefined, self.nodeAtom) as unknown as Parameters<Self['monitor']>[0];
     const ref = self.monitor(nobody);
@@ -74,7 +74,7 @@ test(
 );
 
 test(
-  'send with options says ok within the node, also for who is not there any more',
+  'send with options returns ok for a local pid, even if its process has exited',
   inProcess(async (self) => {
     assert.equal(self.send(self.pid, 1, { noconnect: true }), 'ok');
     const gone = self.spawn(() => 1);
@@ -89,7 +89,7 @@ test(
 );
 
 test(
-  'spawnMonitor refuses a monitor it cannot make, and starts nothing',
+  'spawnMonitor with invalid monitor options throws and starts no process',
   inProcess(async (self) => {
     let started = false;
     const monitor = { alias: 'sometimes' } as unknown as { alias: 'demonitor' };
@@ -103,7 +103,7 @@ test(
 );
 
 test(
-  "'kill', 'normal' and 'shutdown', as one types them, mean what Exit does",
+  "the strings 'kill', 'normal' and 'shutdown' act as the corresponding Exit reasons",
   inProcess(async (self) => {
     for (const [typed, seen] of [
       ['kill', Exit.killed],
@@ -111,7 +111,7 @@ test(
       ['broken', 'broken'],
     ]) {
       const [pid, ref] = self.spawnMonitor(waits, { trapExit: typed === 'kill' });
-      if (typed !== 'kill') self.exit(pid, 'normal'); // ends nobody else
+      if (typed !== 'kill') self.exit(pid, 'normal'); // The reason normal does not end another process.
       self.exit(pid, typed);
       assert.equal((await self.receive(isDown(ref))).reason, seen);
     }
@@ -119,7 +119,7 @@ test(
 );
 
 test(
-  'pids and references are text in JSON, also those of this thread',
+  'pids and references are serialized to JSON as strings',
   inProcess(async (self) => {
     const ref = self.makeRef();
     assert.deepEqual(JSON.parse(JSON.stringify({ pid: self.pid, ref })), { pid: `${self.pid}`, ref: `${ref}` });

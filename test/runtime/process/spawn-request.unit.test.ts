@@ -1,4 +1,4 @@
-/** Spawning by module without waiting, and what `spawnMonitor` sets up together with the process. */
+/** Tests asynchronous spawns by module, and the monitors that `spawnMonitor` creates together with the process. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -32,7 +32,7 @@ for (const threads of [0, 2]) {
     });
     after(() => node.stop());
 
-    test('a linked child outlives a parent that ended normally before the answer', () =>
+    test('a linked child outlives a parent that exited normally before the spawn reply', () =>
       node.run(async (self) => {
         self.spawn(
           (own) => void own.spawnRequest(placed, 'blockWhenTold', [self.pid], { thread, link: true, name: 'left' }),
@@ -44,7 +44,7 @@ for (const threads of [0, 2]) {
         assert.equal((await self.receive(isEnd, PATIENCE)).reason, Exit.normal);
       }));
 
-    test('the answer comes before the DOWN and the EXIT of a child that ends at once', () =>
+    test('the spawn reply precedes the DOWN and the EXIT of a child that exits at once', () =>
       node.run(async (self) => {
         self.trapExit(true);
         const options = { thread, link: true, monitor: { tag: atom('gone') } };
@@ -59,7 +59,7 @@ for (const threads of [0, 2]) {
         assert.equal(rest.find(isExit(pid))?.reason, atom('quick'));
       }));
 
-    test('reply and replyTag choose whether and how to be told', () =>
+    test('reply and replyTag control whether a spawn reply is sent and how it is tagged', () =>
       node.run(async (self) => {
         self.spawnRequest(placed, 'waitFor', [], { thread, reply: 'no' });
         self.spawnRequest(placed, 'waitFor', [], { thread, reply: 'errorOnly' });
@@ -72,7 +72,7 @@ for (const threads of [0, 2]) {
         assert.equal(self.processInfo().messageQueueLen, 0);
       }));
 
-    test('an option that does not exist is answered, what is no function of a module throws', () =>
+    test('an invalid option gets a badopt reply, but an invalid module or argument throws', () =>
       node.run(async (self) => {
         for (const wrong of [{ reply: 'maybe' }, { monitor: { alias: 'sometimes' } }] as unknown as { reply: 'no' }[]) {
           const ref = self.spawnRequest(placed, 'waitFor', [], wrong);
@@ -89,7 +89,7 @@ for (const threads of [0, 2]) {
         );
       }));
 
-    test('spawnMonitor by module never misses the end of the child', () =>
+    test('spawnMonitor by module never misses the exit of the child', () =>
       node.run(async (self) => {
         const [pid, ref] = await self.spawnMonitor(placed, 'exitNow', [atom('quick')], { thread });
         const down = await self.receive(isDown(ref), PATIENCE);
@@ -98,7 +98,7 @@ for (const threads of [0, 2]) {
         assert.deepEqual(self.processInfo().monitors, []);
       }));
 
-    test('the monitor of a spawn can be an alias that its first reply ends', () =>
+    test('the monitor of a spawn can be an alias that is deactivated by the first reply', () =>
       node.run(async (self) => {
         const monitor = { alias: 'replyDemonitor' } as const;
         const [pid, ref] = await self.spawnMonitor(placed, 'waitFor', [], { thread, monitor });
@@ -120,19 +120,19 @@ describe('between threads', () => {
   });
   after(() => node.stop());
 
-  test('processInfo counts what was sent before, messages and an exit signal; isAlive looks', () =>
+  test('processInfo reflects all earlier signals to a process on another thread, but isAlive does not wait for them', () =>
     node.run(async (self) => {
       const pid = await self.spawn(placed, 'waitForNothing', [], { thread: 2 });
       for (let i = 0; i < 100; i++) self.send(pid, i);
       assert.equal((await self.processInfo(pid))?.messageQueueLen, 100);
       assert.equal(self.isAlive(pid), true);
       self.exit(pid, Exit.kill);
-      assert.equal(self.isAlive(pid), true, 'the signal leaves when this code has finished');
+      assert.equal(self.isAlive(pid), true, 'the exit signal is not sent until this code yields');
       assert.equal(await self.processInfo(pid), undefined);
       assert.equal(self.isAlive(pid), false);
     }));
 
-  test('a float that is whole stays one on its way through another thread', () =>
+  test('an integral Float stays a Float when it passes through another thread', () =>
     node.run(async (self) => {
       const pid = await self.spawn(placed, 'echo', [self.pid], { thread: 1 });
       self.send(pid, [float(2), 2, 2.5]);
@@ -142,7 +142,7 @@ describe('between threads', () => {
       self.exit(pid, Exit.kill);
     }));
 
-  test('a child elsewhere that is linked to a parent which has failed meanwhile does not outlive it', () =>
+  test('a linked child on another thread exits if its parent failed before the spawn reply', () =>
     node.run(async (self) => {
       self.spawn((parent: Self) => {
         parent.spawnRequest(placed, 'waitForNothing', [], { thread: 2, link: true });
@@ -150,14 +150,14 @@ describe('between threads', () => {
       });
       const children = async (): Promise<number> =>
         (await node.processes()).filter(({ initialCall }) => initialCall === 'waitForNothing').length;
-      // What follows on the same way has arrived after the request: the child was there by then.
+      // Requests to one thread stay in order, so the linked child has started once this spawn returns.
       const after = await self.spawn(placed, 'waitForNothing', [], { thread: 2 });
       while ((await children()) > 1);
       assert.equal(self.isAlive(after), true);
       self.exit(after, Exit.kill);
     }));
 
-  test('when the thread that was asked ends, the answer is that nobody is there', async () => {
+  test("a pending processInfo resolves to undefined when the target's thread dies", async () => {
     await node.run(async (self) => {
       const busy = await self.spawn(placed, 'loopForEver', [self.pid], { thread: 2 });
       await self.receive((message) => message === atom('looping'), PATIENCE);
@@ -169,7 +169,7 @@ describe('between threads', () => {
 });
 
 test(
-  'only the node that was asked can say that it started a process, or that it did not',
+  'a spawn reply is accepted only from the node that got the request',
   inProcess(async (self, scheduler) => {
     const sent: Signal[] = [];
     scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };
@@ -184,7 +184,7 @@ test(
 );
 
 test(
-  'a linked child is sent the reason of a parent that ended before the answer',
+  'a linked remote child is sent the exit reason of a parent that exited before the spawn reply',
   inProcess(async (self, scheduler) => {
     const sent: Signal[] = [];
     scheduler.outside = { ...scheduler.outside, toNode: (_node, signal) => sent.push(signal) > 0 };

@@ -1,4 +1,4 @@
-/** One entry that comes and goes costs no more beside many that stay. */
+/** Tests that adding and removing one table entry is no slower when the table holds many other entries. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Admission } from '../../../kv/bucket/admission.ts';
@@ -14,7 +14,7 @@ import { costOf } from '../../kit/cost.ts';
 import { heapKept } from '../../kit/heap.ts';
 import { inProcess } from '../../kit/scheduler.ts';
 
-/** Just above a size at which a Map grows: it has much room for what is deleted. */
+/** Just above a size at which a Map grows, so that the Map can accumulate many deleted entries before it rehashes. */
 const MANY = 17_000;
 const idle = (self: Self): Promise<unknown> => self.receive();
 
@@ -23,11 +23,11 @@ function assertSteady(stays: (i: number) => unknown, comesAndGoes: () => unknown
   const alone = cost();
   for (let i = 0; i < MANY; i++) stays(i);
   const beside = cost();
-  assert.ok(beside < 5 * alone + 20, `${alone} ms alone, ${beside} ms beside many`);
+  assert.ok(beside < 5 * alone + 20, `${alone} ms with an empty table, ${beside} ms with a full table`);
 }
 
 test(
-  'the only timer of a process',
+  'setting and cancelling a timer stays fast when many processes have timers',
   inProcess(async (self) => {
     const others = Array.from({ length: MANY }, () => self.spawn(idle));
     try {
@@ -42,7 +42,7 @@ test(
 );
 
 test(
-  'a registered name',
+  'registering and unregistering a name stays fast among many names',
   inProcess(async (self) =>
     assertSteady(
       (i) => self.spawn(idle, { name: `n${i}` }),
@@ -52,7 +52,7 @@ test(
 );
 
 test(
-  'a group, of which nothing is left then',
+  'joining and leaving a group stays fast among many groups, and leaves no empty group',
   inProcess(async (self) => {
     const groups = new Groups();
     assertSteady(
@@ -64,7 +64,7 @@ test(
 );
 
 test(
-  'a link',
+  'linking and unlinking stays fast in a process with many links',
   inProcess(async (self) => {
     const other = self.spawn(idle);
     assertSteady(
@@ -74,7 +74,7 @@ test(
   }),
 );
 
-test('a link between another node and a process of a thread', () => {
+test('tracking a remote link stays fast among many remote monitors', () => {
   const there = atom('there@host');
   const [to, from] = [new Pid(atom('here@host'), 1, 1, 1), new Pid(there, 1, 0, 1)];
   const relations = new FarRelations(() => true);
@@ -87,7 +87,7 @@ test('a link between another node and a process of a thread', () => {
   );
 });
 
-test('the next of the operations that wait for a proposer', () => {
+test('draining the operations that wait for a proposer takes linear time', () => {
   const cost = (count: number): number =>
     costOf(() => {
       let hasQuorum = true;
@@ -101,7 +101,7 @@ test('the next of the operations that wait for a proposer', () => {
   assert.ok(many < 24 * few + 20, `${few} ms, and ${many} ms for eight times as many`);
 });
 
-test('a line gives its first, whoever has left it or come again', () => {
+test('a FifoSet returns its oldest element after any deletions and reinsertions', () => {
   const [line, a, b, c] = [new Line<object>(), {}, {}, {}];
   const firstAfter = (gone: object): object | undefined => (line.delete(gone), line.first);
   line.add(a).add(b).add(c);
@@ -112,7 +112,7 @@ test('a line gives its first, whoever has left it or come again', () => {
   assert.ok(line.add(c).first === c);
 });
 
-test('the keys that have gone take no room', () => {
+test('deleted keys of a SteadyMap use no memory', () => {
   const map = new SteadyMap<number, object>();
   map.set(-1, map);
   const before = heapKept();

@@ -1,4 +1,4 @@
-/** Timers: their order, and that nothing stays of those that will not fire. */
+/** Tests the order of timers, and that cancelled timers retain no memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realEnv } from '../../../runtime/env.ts';
@@ -9,7 +9,7 @@ import { inProcess } from '../../kit/scheduler.ts';
 
 const DAY_MS = 86_400_000;
 
-/** Its time passes when the test says so. */
+/** Creates a timer queue whose clock advances only through `pass`. */
 function createQueue(): { readonly queue: TimerQueue; pass(ms: number): void } {
   let now = 0;
   let due = { at: Infinity, fire: (): void => undefined };
@@ -21,7 +21,7 @@ function createQueue(): { readonly queue: TimerQueue; pass(ms: number): void } {
   return { queue, pass: (ms) => void ((now += ms) >= due.at && due.fire()) };
 }
 
-test('timers of one millisecond fire in their order, whichever are cancelled, also by one of them', () => {
+test('timers due in the same millisecond fire in order, even if some are cancelled before or while they fire', () => {
   const { queue, pass } = createQueue();
   const fired: number[] = [];
   const timers = [0, 1, 2, 3, 4, 5].map((i) => queue.add(20, () => (fired.push(i), i === 1 && cancel(3))));
@@ -31,7 +31,7 @@ test('timers of one millisecond fire in their order, whichever are cancelled, al
   assert.deepEqual(fired, [1, 2, 4, 5]);
 });
 
-test('a long timeout that is set anew again and again leaves nothing behind one that stays, which fires', () => {
+test('repeatedly resetting a long timeout leaks no memory, and the other timers still fire', () => {
   const { queue, pass } = createQueue();
   const fired: number[] = [];
   for (const days of [3, 1, 2]) queue.add(days * DAY_MS, () => fired.push(days));
@@ -41,13 +41,13 @@ test('a long timeout that is set anew again and again leaves nothing behind one 
     queue.cancel(queue.add(DAY_MS, assert.fail));
   }
   const grown = heapKept() - before;
-  assert.ok(grown < 2_000_000, `${grown} bytes more`);
+  assert.ok(grown < 2_000_000, `the heap grew by ${grown} bytes`);
   pass(3 * DAY_MS);
   assert.deepEqual(fired, [1, 2, 3]);
 });
 
 test(
-  'a timer for a pid ends with its process, as in OTP; one for a name does not',
+  'a timer for a pid is cancelled when that process exits, as in OTP, but a timer for a name is not',
   inProcess(async (self) => {
     const pid = self.spawn((own) => own.receive(), { name: 'named' });
     const timers = [self.sendAfter(DAY_MS, pid, 1), self.sendAfter(DAY_MS, 'named', 2)];
@@ -59,7 +59,7 @@ test(
   }),
 );
 
-test('a timer is cancelled from another thread', async (t) => {
+test('a timer can be cancelled from another thread', async (t) => {
   const node = await LocalNode.start({ threads: 1 });
   t.after(() => node.stop());
   await node.run(async (self) => {
@@ -72,18 +72,18 @@ test('a timer is cancelled from another thread', async (t) => {
 });
 
 test(
-  'processes that each start the next are forgotten',
+  'a chain of processes that each spawn the next does not retain the exited ones',
   inProcess(async (self) => {
     const before = heapKept();
     const next = (own: Self, left: number): unknown =>
       left === 0 ? own.send(self.pid, heapKept() - before) : own.spawn((other) => next(other, left - 1));
     next(self, 50_000);
     const grown = (await self.receive()) as number;
-    assert.ok(grown < 5_000_000, `${grown} bytes more`);
+    assert.ok(grown < 5_000_000, `the heap grew by ${grown} bytes`);
   }),
 );
 
-test('a program that fixes Math.random does not give all its nodes the same numbers, and so the same ballots', (t) => {
+test('realEnv.random stays random if the application stubs Math.random, so that ballots differ between nodes', (t) => {
   t.mock.method(Math, 'random', () => 0.5);
   const drawn = Array.from({ length: 1000 }, () => realEnv.random());
   assert.equal(new Set(drawn.filter((one) => one >= 0 && one < 1)).size, 1000);

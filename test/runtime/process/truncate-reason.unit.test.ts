@@ -1,3 +1,4 @@
+/** Tests the size limit on exit reasons. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Exit, isDown, LocalNode, tuple } from '../../../runtime/index.ts';

@@ -1,4 +1,4 @@
-/** Where a term that nobody has thought of would cost a thread, it costs a reason or a report. */
+/** Tests that an unexpected term degrades an exit reason or a report instead of crashing a thread. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -9,7 +9,7 @@ import { freePort } from '../../kit/ports.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
 
-test('an end whose reason cannot be sent is told to another thread in words', async (t) => {
+test('an unsendable exit reason reaches another thread as a string', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });
   t.after(() => node.stop());
   await node.run(async (self) => {
@@ -23,7 +23,7 @@ test('an end whose reason cannot be sent is told to another thread in words', as
   });
 });
 
-test('a report that the log cannot put into words is a warning', async (t) => {
+test('a report that the logger cannot format becomes a process warning', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: () => undefined });
   t.after(() => node.stop());
   crashChannel.publish({} as CrashReport);
@@ -31,7 +31,7 @@ test('a report that the log cannot put into words is a warning', async (t) => {
   assert.equal(warning.code, 'QUORATE_REPORT_LOST');
 });
 
-test('why a message could not be read is said also when it was for another thread', async (t) => {
+test('the cause of a decoding failure is reported even if the message was for another thread', async (t) => {
   const options = { cookie: 'why', epmd: { port: await freePort() }, logger: false } as const;
   const a = await LocalNode.start({ ...options, name: 'a@127.0.0.1', threads: 1 });
   const b = await LocalNode.start({ ...options, name: 'b@127.0.0.1', threads: 0 });
@@ -42,7 +42,7 @@ test('why a message could not be read is said also when it was for another threa
   assert.match(String(await refused), /the arity of a fun/);
 });
 
-test('an error with the body of a request is still that error in the report of another thread', async (t) => {
+test('an error with a large cause keeps its class in a crash report from another thread', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });
   t.after(() => node.stop());
   const report = new Promise<CrashReport>((resolve) => t.after(subscribe(crashChannel, resolve)));

@@ -1,3 +1,4 @@
+/** Tests isolated processes, each of which runs on its own thread. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { hasCode } from '../../../runtime/errors.ts';
@@ -26,7 +27,7 @@ describe('isolated processes', () => {
     self.spawn(placed, exported, args, { isolated: true });
 
   test(
-    'kill stops one in an endless loop: DOWN and EXIT are killed, its name is free, others go on',
+    'kill stops a process in an endless loop, fires its links and monitors, frees its name and spares others',
     inNode(async (self) => {
       self.trapExit(true);
       const bystander = await isolated(self, 'echo', self.pid);
@@ -47,7 +48,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'a null that nobody caught is no end in order',
+    'an uncaught null is reported as thread_exit and not as a normal exit',
     inNode(async (self) => {
       const pid = await isolated(self, 'throwNull');
       const ref = self.monitor(pid);
@@ -57,7 +58,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'kill stops one that never got to its first await',
+    'kill stops a process that loops before its first await',
     inNode(async (self) => {
       const pid = await isolated(self, 'loopAtOnce');
       const ref = self.monitor(pid);
@@ -67,7 +68,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'kill stops one whose loop begins with a message that came together with the kill',
+    'kill stops a process whose loop is started by a message that arrives together with the kill',
     inNode(async (self) => {
       self.trapExit(true);
       const pid = await isolated(self, 'takeThreadAlong', self.pid, 'loop');
@@ -81,7 +82,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'a process of another thread can start and kill one',
+    'a process on a worker thread can spawn and kill an isolated process',
     inNode(async (self) => {
       const owner = await self.spawn(placed, 'isolateAndKill', [placed, self.pid], { thread: 2 });
       await self.receive(isLooping, PATIENCE);
@@ -92,7 +93,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'one that ends by itself says why, after all that it sent; its thread ends, and its pid is not used again',
+    'when an isolated process exits, its DOWN follows its messages, its thread ends and its pid is not reused',
     inNode(async (self) => {
       const first = await isolated(self, 'count', self.pid, 5000);
       const ref = self.monitor(first);
@@ -111,7 +112,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'its thread lasts as long as the children that it spawned by function, and kill takes them along',
+    'the thread of an isolated process keeps running while the children that it spawned there are alive',
     inNode(async (self) => {
       const pid = await isolated(self, 'withChild', self.pid);
       const [, child] = (await self.receive((m) => isTagged(m, atom('child')), PATIENCE)) as [unknown, Pid];
@@ -125,7 +126,7 @@ describe('isolated processes', () => {
     }),
   );
 
-  test('running out of memory ends only it, and says so', async () => {
+  test('running out of memory ends only that isolated process, and the exit reason gives the cause', async () => {
     const lost: unknown[] = [];
     node.on('thread', (thread, what) => lost.push([thread, what]));
     await node.run(async (self) => {
@@ -145,7 +146,7 @@ describe('isolated processes', () => {
   });
 
   test(
-    'a module that is not there is named, and the thread made for it ends',
+    'spawning a missing module rejects with its name and ends the new thread',
     inNode(async (self) => {
       const before = (await node.stats()).length;
       const missing = new URL('../no-such-thing.js', import.meta.url).href;
@@ -158,7 +159,7 @@ describe('isolated processes', () => {
   );
 
   test(
-    'ten at once live, answer and die',
+    'ten concurrent isolated processes each get a thread, which ends when they exit',
     inNode(async (self) => {
       const pids = await Promise.all(Array.from({ length: 10 }, () => isolated(self, 'exitWith')));
       assert.equal(new Set(pids.map(pidThread)).size, 10);
@@ -171,7 +172,7 @@ describe('isolated processes', () => {
   );
 });
 
-test('a node of one thread refuses isolated processes', async () => {
+test('a node without worker threads rejects isolated processes', async () => {
   const node = await LocalNode.start({ threads: 0 });
   await assert.rejects(node.spawn(placed, 'echo', [], { isolated: true }), (error) => hasCode(error, 'notsup'));
   await node.stop();

@@ -1,4 +1,4 @@
-/** The first and the last moments of a thread, and what others can do while one is stuck. */
+/** Tests races at the start and the end of a thread, and operations that run while a thread is blocked. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +20,7 @@ async function onNode(fn: (self: Self, node: LocalNode) => Promise<unknown>, pre
   await node.run((self) => fn(self, node), { trapExit: true }).finally(() => node.stop());
 }
 
-test('a monitor that is made while a thread dies fires with the others, when the name is free', () =>
+test('a monitor created while a thread dies fires only after the names of that thread are free', () =>
   onNode(async (self) => {
     const pid = await self.spawn(LEAVING, 'quit', [], { thread: 1, name: 'quits' });
     self.send(pid, 'go');
@@ -31,7 +31,7 @@ test('a monitor that is made while a thread dies fires with the others, when the
     assert.equal(self.whereis('quits'), undefined);
   }));
 
-test('the thread of an isolated process does not outlast it in a loop that its last message has begun', () =>
+test('the thread of an exited isolated process ends even if its last message started an endless loop', () =>
   onNode(async (self) => {
     const pid = await self.spawn(LEAVING, 'spin', [], ISOLATED);
     await until(async () => (await self.processInfo(pid))?.status === 'waiting');
@@ -42,7 +42,7 @@ test('the thread of an isolated process does not outlast it in a loop that its l
     assert.equal(await beforeTimer(SOON_MS, self.processInfo(pid)), undefined);
   }));
 
-test('an isolated process that returns does not cost the child that it has just asked for', (t) =>
+test('a child is still spawned if the isolated process that requested it returns at once', (t) =>
   onNode(async (self, node) => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-'));
     t.after(() => rmSync(folder, { recursive: true }));
@@ -55,7 +55,7 @@ test('an isolated process that returns does not cost the child that it has just 
     assert.ok((await node.processes()).some(({ registeredName }) => registeredName?.name === 'child'));
   }));
 
-test('beside a thread that is stuck processes are listed, and the numbers of threads come back after it', () =>
+test('processes can be listed while a thread is blocked, and thread numbers are reused after it is killed', () =>
   onNode(async (self, node) => {
     const stuck = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
     const brief = await self.spawn(RACING, 'one', [], ISOLATED);
@@ -72,11 +72,11 @@ test('beside a thread that is stuck processes are listed, and the numbers of thr
     assert.deepEqual(next.map(pidThread).sort(), [stuck, brief, killed].map(pidThread));
   }));
 
-test('the end of a process that a module has spawned while it loads is not that of an isolated thread', async () => {
+test('an isolated thread survives the exit of a process that its module spawned while loading', async () => {
   for (const preload of [[], [LEAVING]]) await onNode((self) => self.spawn(LEAVING, 'stay', [], ISOLATED), preload);
 });
 
-test('a process is seen alive from another thread while its table grows', () => {
+test('another thread sees a process as alive while the process table grows', () => {
   const shared = createSharedTable();
   const [table, view] = [new ProcessTable(shared), new Float64Array(shared)];
   const size = view[0] as number;

@@ -1,3 +1,4 @@
+/** Tests the reports about threads whose event loop is blocked. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -14,7 +15,7 @@ import { LogRecorder } from '../../kit/log.ts';
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 60_000 };
 
-/** Collects reports; `next` resolves to the first one, past or to come, that is wanted. */
+/** Collects reports. `next` resolves to the first past or future report that matches. */
 function collect(node: LocalNode): {
   reports: LongScheduleReport[];
   next(wanted: (r: LongScheduleReport) => boolean): Promise<LongScheduleReport>;
@@ -43,7 +44,7 @@ function collect(node: LocalNode): {
   };
 }
 
-test('a thread that is held up is reported while it is, with the process and how long, and again when it goes on', async (t) => {
+test('a blocked thread is reported with its process and duration, and reported again when it resumes', async (t) => {
   const log = new LogRecorder();
   const node = await LocalNode.start({ threads: 2, longScheduleMs: 400, logger: log.logger });
   t.after(() => node.stop());
@@ -57,7 +58,7 @@ test('a thread that is held up is reported while it is, with the process and how
     await self.receive((message) => message === atom('ready'), PATIENCE);
     self.send(pid, 1600);
     const begun = await next((report) => report.thread === 2 && !report.ended);
-    assert.ok(pid.equals(begun.pid), 'the only process of its thread');
+    assert.ok(pid.equals(begun.pid), 'the report names the only process on the thread');
     assert.ok(begun.durationMs >= 400 && begun.durationMs < 1500, `${begun.durationMs} ms`);
     await self.receive((message) => message === atom('unblocked'), PATIENCE);
     const ended = await next((report) => report.thread === 2 && report.ended);
@@ -71,7 +72,7 @@ test('a thread that is held up is reported while it is, with the process and how
   });
 });
 
-test('a turn that is over before anybody has noticed is reported then', async (t) => {
+test('a long turn that ends before the watchdog notices it is reported afterward', async (t) => {
   const node = await LocalNode.start({ threads: 1, longScheduleMs: 400 });
   t.after(() => node.stop());
   const { next } = collect(node);
@@ -84,8 +85,8 @@ test('a turn that is over before anybody has noticed is reported then', async (t
   });
 });
 
-test('a process that never gets to its first await is named, though others live on its thread', async (t) => {
-  // on a busy machine the loading of the module and the loop would be one standstill
+test('the report names a process that blocks before its first await, even on a shared thread', async (t) => {
+  // Preload the module. On a busy machine, loading it and the loop could be reported as a single stall.
   const node = await LocalNode.start({ preload: [placed], threads: 1, longScheduleMs: 100 });
   t.after(() => node.stop());
   const { next } = collect(node);
@@ -93,7 +94,7 @@ test('a process that never gets to its first await is named, though others live 
     await self.spawn(placed, 'waitFor', [], { thread: 1 });
     await self.spawn(placed, 'waitFor', [], { thread: 1 });
     const pid = await self.spawn(placed, 'loopAtOnce', [], { thread: 1 });
-    // on a busy machine others may have been slow before it
+    // On a busy machine, reports about other processes can come first.
     await next(({ thread, ended, pid: found }) => thread === 1 && !ended && pid.equals(found));
     const ref = self.monitor(pid);
     node.killThread(1);
@@ -101,7 +102,7 @@ test('a process that never gets to its first await is named, though others live 
   });
 });
 
-test('an isolated process that is stuck is named, and can be killed for it', async (t) => {
+test('the report names a blocked isolated process, which can then be killed', async (t) => {
   const node = await LocalNode.start({ threads: 1, longScheduleMs: 100 });
   t.after(() => node.stop());
   const { next } = collect(node);
@@ -114,7 +115,7 @@ test('an isolated process that is stuck is named, and can be killed for it', asy
   });
 });
 
-test('the thread that started the node notices its own long turn when it is over', async (t) => {
+test('the thread that started the node reports its own long turn afterward', async (t) => {
   const node = await LocalNode.start({ threads: 1, longScheduleMs: 200 });
   t.after(() => node.stop());
   const { next, reports } = collect(node);
@@ -126,11 +127,11 @@ test('the thread that started the node notices its own long turn when it is over
   assert.deepEqual(
     reports.filter(({ thread }) => thread === 1),
     [],
-    'nobody else is accused',
+    'the worker thread is not reported',
   );
 });
 
-test('threads that are busy but get to their event loop are not reported', async (t) => {
+test('a busy thread that keeps returning to its event loop is not reported', async (t) => {
   const node = await LocalNode.start({ threads: 1, longScheduleMs: 2000 });
   t.after(() => node.stop());
   const { reports } = collect(node);

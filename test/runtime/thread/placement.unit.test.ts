@@ -1,3 +1,4 @@
+/** Tests how a spawn chooses its thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atom, LocalNode, type Self } from '../../../runtime/index.ts';
@@ -20,7 +21,7 @@ function counts(threads: readonly number[]): Record<number, number> {
   return found;
 }
 
-test('placed on the caller by default, in turn, or on a given thread', async (t) => {
+test("a process is placed on the caller's thread by default, or round-robin, or on a given thread", async (t) => {
   const node = await LocalNode.start({ threads: 3 });
   t.after(() => node.stop());
   await node.run(async (self) => {
@@ -31,7 +32,7 @@ test('placed on the caller by default, in turn, or on a given thread', async (t)
   });
 });
 
-test('the thread that has the connections is spared, unless there is no other', async (t) => {
+test('automatic placement avoids the system thread unless it is the only worker thread', async (t) => {
   for (const [threads, expected] of [
     [3, { 2: 3, 3: 3 }],
     [1, { 1: 6 }],
@@ -50,7 +51,7 @@ test('the thread that has the connections is spared, unless there is no other', 
   }
 });
 
-test('the node says where, unless the spawn does', async (t) => {
+test("the node's placement option applies unless the spawn overrides it", async (t) => {
   for (const [placement, expected] of [
     ['roundRobin', { 1: 2, 2: 2 }],
     [2, { 2: 4 }],
@@ -64,7 +65,7 @@ test('the node says where, unless the spawn does', async (t) => {
   }
 });
 
-test('the least loaded thread is neither the fullest nor one that is stuck', async (t) => {
+test('leastLoaded avoids both the fullest thread and a blocked thread', async (t) => {
   const node = await LocalNode.start({ threads: 3, longScheduleMs: 100 });
   t.after(() => node.stop());
   const stuck = new Promise<void>((resolve) => {
@@ -80,7 +81,7 @@ test('the least loaded thread is neither the fullest nor one that is stuck', asy
   });
 });
 
-test('a burst of placements between two looks at the load is spread evenly', async (t) => {
+test('a burst of placements between two load samples is spread evenly', async (t) => {
   const node = await LocalNode.start({ threads: 2, longScheduleMs: 60_000 });
   t.after(() => node.stop());
   await node.run(async (self) => {
@@ -88,7 +89,7 @@ test('a burst of placements between two looks at the load is spread evenly', asy
   });
 });
 
-test('nothing is placed on a thread that is away, and one worker comes in its place', async (t) => {
+test('no process is placed on a thread that is being replaced, and exactly one worker replaces it', async (t) => {
   const preload = [new URL('data:text/javascript,await new Promise((resolve) => setTimeout(resolve, 300))')];
   const node = await LocalNode.start({ threads: 2, preload });
   t.after(() => node.stop());

@@ -1,4 +1,4 @@
-/** What one thread does while another is busy, ends, or is at the same name. */
+/** Tests races in which another thread is busy, exits or competes for the same name. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,14 +16,14 @@ after(() => node.stop().then(() => rmSync(folder, { recursive: true })));
 
 const held = (path: string): Promise<unknown> => until(() => existsSync(`${path}.held`), undefined, SOON.timeoutMs);
 
-test('who ends does not free the name that another has taken since', () =>
+test('an exiting process does not free a name that another process has since registered', () =>
   node.run(async (self) => {
     const both = await Promise.all([1, 2].map((thread) => self.spawn(RACING, 'contend', [self.pid], { thread })));
     for (const pid of both) self.send(pid, 'go');
     assert.deepEqual([await self.receive(), await self.receive()], [0, 0]);
   }));
 
-test('the empty name is one, and the table itself refuses a second', () =>
+test('the empty string is a valid name, and the name table itself rejects a second name for a process', () =>
   node.run((self) => {
     self.register('');
     assert.equal(self.whereis(''), self.pid);
@@ -31,7 +31,7 @@ test('the empty name is one, and the table itself refuses a second', () =>
     assert.equal(node.scheduler.names.register(atom('second'), self.pid), false);
   }));
 
-test('a timer looks for its name once, and is refused what is no name', (t) =>
+test('a timer resolves its target name only once, and rejects an invalid name', (t) =>
   node.run(async (self) => {
     t.mock.method(node.scheduler.names, 'whereis', () => self.pid, { times: 1 });
     self.sendAfter(0, 'passing', 'tick');
@@ -39,7 +39,7 @@ test('a timer looks for its name once, and is refused what is no name', (t) =>
     for (const name of ['nil', 'x'.repeat(300)]) assert.throws(() => self.sendAfter(0, name, 'tick'));
   }));
 
-test('the exit for a late link comes after what the process has sent', () =>
+test('the EXIT for a link to an exited process arrives after the messages of that process', () =>
   node.run(async (self) => {
     self.trapExit(true);
     const pid = await self.spawn(RACING, 'answer', [], { thread: 2 });
@@ -51,7 +51,7 @@ test('the exit for a late link comes after what the process has sent', () =>
     await self.receive(isExit(pid), SOON);
   }));
 
-test('a spawn has its arguments as they were at the call, and gives no name on another node', () =>
+test('a spawn copies its arguments at the call, and cannot register a name on another node', () =>
   node.run(async (self) => {
     const list = [1];
     void self.spawn(RACING, 'tell', [self.pid, list], { isolated: true });
@@ -60,7 +60,7 @@ test('a spawn has its arguments as they were at the call, and gives no name on a
     await assert.rejects(self.spawn('m', 'f', [], { node: 'far@host', name: 'named' }), { code: 'badarg' });
   }));
 
-test('a spawn outlives the isolated process that has asked for it, and then its thread ends', () =>
+test('a spawn request outlives the isolated process that made it, whose thread then ends', () =>
   node.run(async (self) => {
     await self.spawn(RACING, 'requestAndEnd', [self.pid], { isolated: true });
     assert.equal(await self.receive(SOON), 'ran');
@@ -69,7 +69,7 @@ test('a spawn outlives the isolated process that has asked for it, and then its 
 
 for (const by of ['name', 'message', 'spawn'])
   for (const place of [{ isolated: true }, { thread: 2 }].slice(by === 'spawn' ? 1 : 0))
-    test(`a thread that was busy takes a new one's process for alive: by ${by}, ${JSON.stringify(place)}`, () =>
+    test(`a thread that was blocked sees a process on a newer thread as alive: by ${by}, ${JSON.stringify(place)}`, () =>
       node.run(async (self) => {
         const path = join(folder, `${by}-${place.thread}`);
         const late = await self.spawn(RACING, 'meetLate', [self.pid, path, by], { thread: 1, link: true });
@@ -89,7 +89,7 @@ for (const by of ['name', 'message', 'spawn'])
         await until(() => !self.isAlive(pid));
       }));
 
-test('offloaded work ends with the thread of its process, and what waits behind it gets a new thread', () =>
+test("an offloaded call is cancelled when its caller's thread dies, and the next call gets a new thread", () =>
   node.run(async (self) => {
     const path = join(folder, 'offloaded');
     await self.spawn(RACING, 'offloadHold', [path], { thread: 2 });
@@ -98,7 +98,7 @@ test('offloaded work ends with the thread of its process, and what waits behind 
     assert.equal(await offload(RACING, 'one', [], { signal: AbortSignal.timeout(SOON.timeoutMs) }), 1);
   }));
 
-test('a message that came while the thread was busy is there before the timeout', () =>
+test('a message that arrived while the thread was blocked is received before the timeout fires', () =>
   node.run(async (self) => {
     const path = join(folder, 'timeout');
     await self.spawn(RACING, 'answerTheHeld', [self.pid, path, 600], { thread: 1 });

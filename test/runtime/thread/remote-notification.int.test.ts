@@ -1,7 +1,4 @@
-/**
- * A thread dies, and processes of other nodes had links and monitors with its processes: they are told as those of its
- * own node are.
- */
+/** Tests that when a thread dies, remote links and monitors of its processes fire just as local ones do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -36,7 +33,7 @@ const isThreadExit =
 
 const deaths: Readonly<Record<string, (reason: unknown) => void>> = {
   'process.exit': isThreadExit(/exit/i),
-  uncaught: isThreadExit(/not caught by anybody/),
+  uncaught: isThreadExit(/thrown from a timer/),
   loop: (reason) => assert.equal(reason, Exit.killed),
   memory: isThreadExit(/ERR_WORKER_OUT_OF_MEMORY/),
 };
@@ -47,7 +44,7 @@ async function place(self: Self, exported: string, args: unknown[], options: obj
     const answer = await self.receive((message) => isTagged(message, atom('spawned'), 2), PATIENCE);
     const result = (answer as readonly unknown[])[1];
     if (isPid(result)) return result;
-    // The thread that died before is being replaced.
+    // The thread that died in the previous case is still being replaced.
     assert.equal(result, 'noconnection');
     await delay(50);
   }
@@ -81,7 +78,7 @@ async function watchDeath(self: Self, how: string, options: object): Promise<voi
   check((saw as readonly unknown[])[1]);
   await until(async () => (await self.processInfo(self.pid))?.monitoredBy.length === 0);
 
-  // What comes too late is answered, or harms nobody.
+  // Late signals to the dead process are either answered or dropped.
   self.exit(pid, Exit.kill);
   self.send((told as readonly unknown[])[1] as Ref, 'too late');
   const again = self.monitor(pid);
@@ -92,18 +89,18 @@ async function watchDeath(self: Self, how: string, options: object): Promise<voi
 const places = { 'a worker thread': { thread: 2 }, 'an isolated process': { isolated: true, memoryLimitMb: 48 } };
 
 for (const [what, options] of Object.entries(places)) {
-  test(`${what} dies: links and monitors of another node fire, and nothing of it stays there`, async (t) => {
+  test(`when ${what} dies, the links and monitors of another node fire and are cleaned up`, async (t) => {
     const epmdPort = await freePort();
     const node = await LocalNode.start({ name: 'a@127.0.0.1', cookie, threads: 1, epmd: { port: epmdPort } });
     t.after(() => node.stop());
     await startNodeProgram(t, { name: OTHER, cookie, epmdPort, threads: 2, memoryLimitMb: 48 });
     for (const how of Object.keys(deaths)) {
-      await t.test(`by ${how}`, () => node.run((self) => watchDeath(self, how, options)));
+      await t.test(`the cause of death is ${how}`, () => node.run((self) => watchDeath(self, how, options)));
     }
   });
 }
 
-test('processes of an Erlang node are told when a thread of ours dies', async (t) => {
+test('the links and monitors of an Erlang process fire when a thread dies', async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
   const node = await LocalNode.start({ name: 'a@127.0.0.1', cookie, threads: 2, epmd: { port: epmdPort } });
@@ -128,7 +125,7 @@ test('processes of an Erlang node are told when a thread of ours dies', async (t
   });
 });
 
-test('a monitor by name is taken back on its thread when the name has moved to another', async (t) => {
+test('a demonitor by name reaches the original thread after the name has moved to another thread', async (t) => {
   const epmd = { port: await freePort() };
   const a = await LocalNode.start({ name: 'a@127.0.0.1', cookie, epmd, threads: 0 });
   const b = await LocalNode.start({ name: OTHER, cookie, epmd, threads: 2 });

@@ -1,4 +1,4 @@
-/** A thread that is dead, and that the system does not let go yet: its end is told all the same. */
+/** Tests that the death of a thread is reported even while a blocked system call keeps the thread from ending. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
@@ -11,7 +11,7 @@ const MODULE = new URL('../../fixtures/at-a-pipe.js', import.meta.url).href;
 const PATIENCE = { timeoutMs: 30_000 };
 
 for (const [exported, reason] of Object.entries({ blocks: /^killed$/, fillsHeap: /^thread_exit.*out of memory/ })) {
-  test(`a process that ${exported} at a pipe ends with ${reason.source}`, async (t) => {
+  test(`a process that runs ${exported} on a named pipe exits with a reason that matches ${reason.source}`, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-pipe-'));
     const pipe = join(folder, 'pipe');
     execFileSync('mkfifo', [pipe]);

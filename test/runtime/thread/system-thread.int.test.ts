@@ -1,6 +1,6 @@
 /**
- * The thread that holds the connections is lost: the node registers again, connects again, and its other processes
- * never notice more than `noconnection`.
+ * Tests the loss of the system thread, which owns the connections. The node must register and connect again, and its
+ * other processes must see nothing worse than `noconnection`.
  */
 import assert from 'node:assert/strict';
 import { createServer, type AddressInfo } from 'node:net';
@@ -19,10 +19,10 @@ async function start(t: TestContext, name: string, port: number, threads: number
   return node;
 }
 
-/** As another node would name it. */
+/** Copies a pid, as if it had been received from another node. */
 const afar = ({ nodeAtom, id, serial, creation }: Pid): Pid => new Pid(nodeAtom, id, serial, creation);
 
-/** What becomes of its connections from now on. */
+/** Records the node's connection events from now on. */
 function eventsOf(node: LocalNode): string[] {
   const events: string[] = [];
   node.on('nodeup', () => events.push('up'));
@@ -32,7 +32,7 @@ function eventsOf(node: LocalNode): string[] {
 }
 
 for (const served of ['by another node', 'by the thread that dies']) {
-  test(`the system thread dies, EPMD being served ${served}: the node is found and connected again`, async (t) => {
+  test(`a node registers and reconnects after its system thread dies, with EPMD served ${served}`, async (t) => {
     const port = await freePort();
     const names = ['quiet@127.0.0.1', 'loud@127.0.0.1'];
     if (served === 'by the thread that dies') names.reverse();
@@ -52,7 +52,8 @@ for (const served of ['by another node', 'by the thread that dies']) {
     await quiet.run(async (self) => {
       self.send(tuple(atom('echo'), loud.nodeAtom), tuple(self.pid, 'before'));
       assert.equal(await self.receive(PATIENCE), 'before');
-      // the message may be there before the event, and only nodes that were told of are dialled again
+      // The message can arrive before the nodeup event, and the node redials only peers for which it emitted that
+      // event.
       await isUp;
       const ref = self.monitor(echo);
       const events = [quiet, loud].map(eventsOf);
@@ -61,16 +62,18 @@ for (const served of ['by another node', 'by the thread that dies']) {
       // The node redials only once, possibly before the other node has registered with the new EPMD.
       if (served === 'by the thread that dies') await until(() => loud.connect(quiet.nodeAtom));
       const isBack = (): boolean => events.every((own) => /down.*up/.test(own.join()));
-      await until(isBack, 'both', PATIENCE.timeoutMs).catch(() => assert.fail(JSON.stringify(events)));
+      await until(isBack, 'both nodes to reconnect', PATIENCE.timeoutMs).catch(() =>
+        assert.fail(JSON.stringify(events)),
+      );
       self.send(echo, tuple(self.pid, 'after, by the same pid'));
       assert.equal(await self.receive(PATIENCE), 'after, by the same pid');
       assert.equal(await quiet.disconnect(loud.nodeAtom), true);
-      assert.equal(await quiet.connect(loud.nodeAtom), true, 'found by name again');
+      assert.equal(await quiet.connect(loud.nodeAtom), true, 'the node is registered with EPMD again');
     });
   });
 }
 
-test('an Erlang node finds a node of ours again whose system thread died', async (t) => {
+test('an Erlang node can reconnect to a node whose system thread died', async (t) => {
   if (!hasErlang(t)) return;
   const port = await freePort();
   const keeper = await start(t, 'keeper@127.0.0.1', port, 0);
@@ -87,7 +90,7 @@ test('an Erlang node finds a node of ours again whose system thread died', async
   assert.ok(keeper.nodeAtom);
 });
 
-test('a link that is made before its thread has heard of a lost connection is not left over on the next one', async (t) => {
+test('a link created before its thread learns of a lost connection does not leak onto the next connection', async (t) => {
   const port = await freePort();
   const [busy, other] = [await start(t, 'busy@127.0.0.1', port, 1), await start(t, 'other@127.0.0.1', port, 0)];
   const far = afar(
@@ -98,7 +101,7 @@ test('a link that is made before its thread has heard of a lost connection is no
   await busy.run(async (self) => {
     self.trapExit(true);
     assert.equal(await busy.connect(other.nodeAtom), true);
-    // the link is written behind this question, and long before its answer is read
+    // The link signal follows this request to the system thread, long before this thread reads the reply.
     const ended = busy.disconnect(other.nodeAtom);
     self.link(far);
     assert.equal((await self.receive(isExit(far), PATIENCE)).reason, Exit.noconnection);
@@ -111,7 +114,7 @@ test('a link that is made before its thread has heard of a lost connection is no
   });
 });
 
-test('a thread that begins later knows the nodes that are connected, and loses them with the system thread', async (t) => {
+test('a thread that starts later knows the connected nodes, and loses them when the system thread dies', async (t) => {
   const port = await freePort();
   const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'late@127.0.0.1', port, 1)];
   const far = afar(other.spawn((self) => self.receive()));
@@ -125,7 +128,7 @@ test('a thread that begins later knows the nodes that are connected, and loses t
   });
 });
 
-test('who waits for a node that is being dialled hears when the system thread dies', async (t) => {
+test('a monitor that waits for a pending connection fires when the system thread dies', async (t) => {
   const silent = createServer((socket) => socket.on('error', () => undefined).resume());
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   t.after(() => silent.close());
@@ -140,7 +143,7 @@ test('who waits for a node that is being dialled hears when the system thread di
   });
 });
 
-test('processes that end with a connection do not have its node dialled again', async (t) => {
+test('processes that exit because a connection closed do not trigger a reconnect', async (t) => {
   const port = await freePort();
   const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'linked@127.0.0.1', port, 0)];
   const far = [1, 2].map(() => afar(other.spawn((self) => self.receive(() => false), { trapExit: true })));

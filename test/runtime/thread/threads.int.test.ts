@@ -1,3 +1,4 @@
+/** Tests signals between the threads of a node, and the death and replacement of a thread. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, open, rm } from 'node:fs/promises';
@@ -42,7 +43,7 @@ describe('threads of a node', () => {
       node.run(fn);
 
   test(
-    'a process started by module lives on the thread that was asked for',
+    'a process spawned by module runs on the requested thread',
     inNode(async (self) => {
       for (const thread of [0, 1, 2]) {
         const pid = await start(self, 'echo', thread, self.pid);
@@ -69,7 +70,7 @@ describe('threads of a node', () => {
   );
 
   test(
-    'a monitor across threads tells the reason, and noproc for the dead',
+    'a monitor across threads reports the exit reason, and noproc for a dead process',
     inNode(async (self) => {
       const pid = await start(self, 'exitWith', 1);
       const ref = self.monitor(pid);
@@ -95,7 +96,8 @@ describe('threads of a node', () => {
       await self.receive((message) => message === atom('linked'), PATIENCE);
       await self.receive((message) => message === atom('linked'), PATIENCE);
       const ref = self.monitor(victim);
-      // Signals of different pairs have no order: the exit could overtake the monitor and the links.
+      // Signals between different pairs of processes are unordered, so the exit could overtake the monitor and the
+      // links.
       while ((await self.processInfo(victim))?.monitoredBy.length !== 1);
       while ((await self.processInfo(target))?.links.length !== 2);
       self.send(target, atom('boom'));
@@ -110,7 +112,7 @@ describe('threads of a node', () => {
   );
 
   test(
-    'unlink across threads holds although the other side ends at once',
+    'an unlink across threads takes effect even if the other process exits at once',
     inNode(async (self) => {
       const pid = await self.spawn(placed, 'exitWith', [], { thread: 1, link: true });
       self.unlink(pid);
@@ -121,7 +123,7 @@ describe('threads of a node', () => {
   );
 
   test(
-    'of processes on several threads that claim a name at once exactly one gets it',
+    'exactly one of several processes that register a name concurrently on different threads gets it',
     inNode(async (self) => {
       const rivals = await Promise.all(
         [1, 2, 1, 2, 0].map((thread) => start(self, 'claimName', thread, self.pid, 'the one')),
@@ -141,7 +143,7 @@ describe('threads of a node', () => {
   );
 
   test(
-    'an alias is reached from another thread, and process info is seen from there',
+    'an alias survives a round trip through another thread, and processInfo works across threads',
     inNode(async (self) => {
       const pid = await start(self, 'echo', 2, self.pid);
       const alias = self.alias();
@@ -155,7 +157,7 @@ describe('threads of a node', () => {
   );
 
   test(
-    'a module, export or thread that is not there is said so',
+    'a missing module, export or thread rejects the spawn with its own error code',
     inNode(async (self) => {
       const missing = new URL('../no-such-module.js', import.meta.url).href;
       for (const thread of [0, 1]) {
@@ -220,7 +222,7 @@ describe('a thread that dies', () => {
       assert.match(String(seen[1]), pattern);
     };
 
-  test('by terminate, in an endless loop: its processes are killed, links and monitors fire, it is replaced', () =>
+  test('killing a looping thread kills its processes, fires their links and monitors, and starts a replacement', () =>
     expectLoss(
       async (self) => {
         await start(self, 'loopForEver', 2, self.pid);
@@ -230,23 +232,23 @@ describe('a thread that dies', () => {
       (seen) => assert.equal(seen, Exit.killed),
     ));
 
-  test('by an exception that nobody caught: the reason says so, and the log says where', async () => {
-    await expectLoss(async (self) => void (await start(self, 'crashThread', 2)), isThreadExit(/not caught by anybody/));
-    assert.ok(log.has('thread_ended', { thread: 2, detail: /not caught by anybody\n\s+at .*placed/ }), log.describe());
+  test('an uncaught exception appears in the exit reason, and its stack appears in the log', async () => {
+    await expectLoss(async (self) => void (await start(self, 'crashThread', 2)), isThreadExit(/thrown from a timer/));
+    assert.ok(log.has('thread_ended', { thread: 2, detail: /thrown from a timer\n\s+at .*placed/ }), log.describe());
   });
 
-  test('by process.exit: the reason says so', () =>
+  test('a call to process.exit appears in the exit reason', () =>
     expectLoss(async (self) => {
       start(self, 'exitThread', 2).catch(() => undefined);
     }, isThreadExit(/exit/i)));
 
-  test('also when a listener to that throws', () =>
+  test('a call to process.exit is reported even if an exit listener throws', () =>
     expectLoss(
       async (self) => self.send(await start(self, 'exitWithFailingListener', 2), 'now'),
       isThreadExit(/exit/i),
     ));
 
-  test('who starts a process there at once, as a supervisor does, waits for the next thread', () =>
+  test('an immediate respawn on a dead thread, as by a supervisor, waits for its replacement', () =>
     node.run(async (self) => {
       const ref = self.monitor(await start(self, 'waitFor', 2));
       node.killThread(2);
@@ -254,7 +256,7 @@ describe('a thread that dies', () => {
       assert.equal(pidThread(await start(self, 'waitFor', 2)), 2);
     }));
 
-  test('by running out of memory: the reason says so', () =>
+  test('running out of memory appears in the exit reason', () =>
     expectLoss(
       async (self) => {
         const eater = await start(self, 'eatMemory', 2);
@@ -263,7 +265,7 @@ describe('a thread that dies', () => {
       isThreadExit(/ERR_WORKER_OUT_OF_MEMORY/),
     ));
 
-  test('while another is too busy to hear of it: that one is told when it goes on', () =>
+  test('a thread that is blocked while another dies is notified when it resumes', () =>
     node.run(async (self) => {
       const other = await start(self, 'waitFor', 2);
       const blocker = await start(self, 'blockWhenTold', 1, self.pid);
@@ -272,7 +274,7 @@ describe('a thread that dies', () => {
       await self.receive((message) => message === atom('linked'), PATIENCE);
       const replaced = whenReplaced();
       const blocked = new Promise<void>((resolve) => void node.on('longSchedule', () => resolve()));
-      // For longer than the others wait for it before they replace the thread, and than that takes.
+      // Block for longer than the node waits for this thread, plus the time that the replacement takes.
       self.send(blocker, 5000);
       await blocked;
       node.killThread(2);
@@ -282,7 +284,7 @@ describe('a thread that dies', () => {
       await self.receive((message) => message === atom('unblocked'), PATIENCE);
     }));
 
-  test('a spawn that was under way there is rejected', async () => {
+  test('a spawn in flight to a dying thread either succeeds or rejects with noconnection', async () => {
     await node.run(async (self) => {
       const asked = start(self, 'waitFor', 2);
       node.killThread(2);
@@ -300,7 +302,7 @@ async function receiveMany(self: Self, howMany: number): Promise<unknown[][]> {
   return all;
 }
 
-test('a stop that cannot end a thread says so', { skip: unlessSoak }, async (t) => {
+test('stop logs thread_stuck if it cannot end a thread', { skip: unlessSoak }, async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
   t.after(() => rm(folder, { recursive: true }));
   const pipe = join(folder, 'pipe');
@@ -313,10 +315,10 @@ test('a stop that cannot end a thread says so', { skip: unlessSoak }, async (t) 
   assert.ok(log.has('thread_stuck', { timeoutMs: 10_000 }));
 });
 
-test('a thread that takes the place of a lost one does not get the answers for that one', async (t) => {
+test('a replacement thread does not receive offload results that were meant for its predecessor', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
   t.after(() => rm(folder, { recursive: true }));
-  // one after the other
+  // With one offload thread, the two calls run in order.
   const node = await LocalNode.start({ threads: 2, offloadThreads: 1, logger: false });
   t.after(() => node.stop());
   const path = join(folder, 'go');
@@ -333,18 +335,18 @@ test('a thread that takes the place of a lost one does not get the answers for t
   });
 });
 
-test('a kill of an isolated process that has ended does nothing to the next one on its thread', async (t) => {
+test('killing an exited isolated process does not affect the next process with the same thread number', async (t) => {
   const node = await LocalNode.start({ threads: 1 });
   t.after(() => node.stop());
   await node.run(async (self) => {
     const isolated = (exported: string, ...args: unknown[]): Promise<Pid> =>
       self.spawn(placed, exported, args, { isolated: true });
     const former = await isolated('exitNow', Exit.normal);
-    // its number is free again, although it ends while the next thread loads
+    // Spawn until the thread number is reused. The old thread may still be ending while the next one loads.
     const nextThere = async (left: number): Promise<Pid> => {
       const pid = await isolated('blockWhenTold', self.pid);
       await self.receive(PATIENCE);
-      assert.ok(left > 0, 'the number of the thread is not used again');
+      assert.ok(left > 0, 'the thread number was never reused');
       return pidThread(pid) === pidThread(former) ? pid : nextThere(left - 1);
     };
     const next = await nextThere(20);

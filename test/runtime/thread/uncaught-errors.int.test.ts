@@ -1,4 +1,4 @@
-/** Whatever ends a thread, its end is told, and the program goes on. */
+/** Tests that the end of a thread is reported whatever caused it, and that the OS process survives. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
@@ -12,7 +12,7 @@ import { until } from '../../kit/wait.ts';
 const odd = new URL('../../fixtures/odd-throws.js', import.meta.url).href;
 
 for (const kind of Object.keys(ODD))
-  test(kind, async (t) => {
+  test(`an unusual uncaught exception ends only its thread: ${kind}`, async (t) => {
     const node = await LocalNode.start({ threads: 1, logger: false });
     t.after(() => node.stop());
     await node.run(async (self) => {
@@ -27,14 +27,16 @@ for (const kind of Object.keys(ODD))
     });
   });
 
-test('causes go along, and the errors of one that has several', async (t) => {
+test('an uncaught error keeps its causes, including the errors of an AggregateError', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });
   t.after(() => node.stop());
-  const error = await node.run(() => offload(odd, 'throwLater', ['the errors of a cause']).catch((e: unknown) => e));
+  const error = await node.run(() =>
+    offload(odd, 'throwLater', ['an AggregateError as a cause']).catch((e: unknown) => e),
+  );
   assert.match(inspect(error, { depth: 6 }), /AggregateError.?: all[^]*Error: refused/);
 });
 
-test('an error whose cause cannot be sent keeps its code as a reason', async (t) => {
+test('an error with an unsendable cause keeps its code in the exit reason', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });
   t.after(() => node.stop());
   await node.run(async (self) => {
@@ -44,7 +46,7 @@ test('an error whose cause cannot be sent keeps its code as a reason', async (t)
   });
 });
 
-test('a handler that takes the error gets all of it, and its thread goes on', async (t) => {
+test('an uncaughtException handler gets the whole error, and its thread keeps running', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });
   t.after(() => node.stop());
   await node.run(async (self) => {
@@ -55,7 +57,7 @@ test('a handler that takes the error gets all of it, and its thread goes on', as
   });
 });
 
-test('an exit is told while a worker of that thread is blocked', async (t) => {
+test('the exit of a thread is reported while its nested worker is blocked', async (t) => {
   const node = await LocalNode.start({ threads: 1, logger: false });
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -76,7 +78,7 @@ test('an exit is told while a worker of that thread is blocked', async (t) => {
 
 for (const kind of Object.keys(LISTENERS))
   for (const isHooked of [false, true])
-    test(`an exit is told although its very first listener ${kind}; signal-exit: ${isHooked}`, async (t) => {
+    test(`the exit of a thread is reported even if its first exit listener ${kind} (signal-exit: ${isHooked})`, async (t) => {
       const entry = isHooked ? { threadEntry: new URL('../../fixtures/hooked-entry.js', import.meta.url).href } : {};
       const node = await LocalNode.start({ threads: 1, logger: false, ...entry });
       t.after(() => node.stop());
@@ -91,7 +93,7 @@ for (const kind of Object.keys(LISTENERS))
       });
     });
 
-test('offloaded work that exits leaves no half-ended thread to the next', async (t) => {
+test('an offloaded call that exits rejects with thread_ended, and its failing exit listener is reported', async (t) => {
   const node = await LocalNode.start({ threads: 0, logger: false });
   t.after(() => node.stop());
   const { mock } = t.mock.method(process.stderr, 'write', () => true);

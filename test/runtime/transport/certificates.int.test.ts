@@ -1,4 +1,4 @@
-/** Certificates that expire, are renewed, or were never of use. */
+/** Tests certificates that expire, are renewed or are invalid. */
 import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { LogRecorder } from '../../kit/log.ts';
 
 const HERE = 'IP:127.0.0.1';
 
-/** The node's certificate by that issuer, with an authority behind it that has expired. */
+/** Writes a node certificate signed by `issuer`, and appends an expired intermediate CA to its chain. */
 function makeChained(folder: string, issuer: 'expired' | 'authority'): void {
   makeCertificate(folder, 'expired', 'authority', HERE, { days: 0, more: 'basicConstraints=CA:TRUE' });
   makeCertificate(folder, 'node', issuer, HERE);
@@ -37,7 +37,7 @@ async function startTwo(
 }
 
 describe('certificates', { skip: skipWithoutOpenssl() }, () => {
-  test('an expired one is named; renewed files count without a restart, spoilt ones do not', async (t) => {
+  test('an expired certificate is logged, a valid renewal applies without a restart, and an invalid one is ignored', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, node);
@@ -53,7 +53,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log.describe);
   });
 
-  test('a renewed one that is good for less is not taken, nor one whose authority has expired or is missing: each is said', async (t) => {
+  test('a renewal is logged and ignored if its key usage is narrower or its CA is expired or missing', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
@@ -65,7 +65,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     assert.equal(await a.connect(b.name), true);
   });
 
-  test('nor one that brings its own root, until that is trusted', async (t) => {
+  test('a renewal that includes its own root is ignored until that root is trusted', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const root = readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
@@ -77,7 +77,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log.describe);
   });
 
-  test('nor one whose authority may not vouch for it, while an authority that a stranger has signed too is no fault', async (t) => {
+  test('a renewal is ignored if its CA has a narrower key usage, but a cross-signed CA is accepted', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
@@ -85,7 +85,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
     await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
     appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
-    // by its host the new one is told from the former
+    // The new certificate has a different host, so tls_wrong_host shows that it is in use.
     makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
     await until(async () => {
       await b.disconnect(a.name);
@@ -93,7 +93,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     }, log.describe);
   });
 
-  test('an expired one is neither kept nor taken in the place of one that only others trust', async (t) => {
+  test('a certificate that only peers trust replaces an expired one, and is not replaced by an expired one', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${folder}/stranger-authority.pem` });
@@ -103,7 +103,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => log.has('tls_unreadable', { detail: /It is valid only from/ }), log.describe);
   });
 
-  test('the end of an authority is told before it has come', async (t) => {
+  test('the expiry of a CA is reported in advance', async (t) => {
     const { folder, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'between', 'authority', HERE, { days: 1, more: 'basicConstraints=CA:TRUE' });
     makeCertificate(folder, 'node', 'between', HERE);
@@ -124,7 +124,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     assert.equal(toldAfter(22), 'tls_expires: CN=between');
   });
 
-  test('an expired authority is named, and does no harm where nothing rests on it', async (t) => {
+  test('an expired CA is logged, and is harmless if no certificate depends on it', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeChained(folder, 'expired');
     const [a, b, log] = await startTwo(t, nodePaths, node);
@@ -133,7 +133,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log.describe);
   });
 
-  test('what OpenSSL reads beside plain certificates is no fault, also at a renewal', async (t) => {
+  test('extra PEM content that OpenSSL accepts is tolerated at startup and on renewal', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'stranger-authority', HERE);
     appendFileSync(nodePaths.cert, readFileSync(`${folder}/node.csr`));
@@ -144,7 +144,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log.describe);
   });
 
-  test('slips in the options are named, and switch nothing off', async (t) => {
+  test('mistakes in the TLS options are reported and never disable a check', async (t) => {
     const { node } = makeCertificates(t);
     const slips: [object, (error: unknown) => true][] = [
       [{ verifyHost: '' }, badarg({ argument: 'verifyHost' })],
@@ -157,7 +157,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     for (const [slip, refusal] of slips) await assert.rejects(startTwo(t, { ...node, ...slip }, node), refusal);
   });
 
-  test('one that is not for servers is named by who dials', async (t) => {
+  test('a dialer reports a certificate that is not valid for servers', async (t) => {
     const { folder, node, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });
     const [a, b, log] = await startTwo(t, nodePaths, node);
@@ -165,7 +165,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => log.has('tls_bad_certificate', { verifyError: 'INVALID_PURPOSE' }), log.describe);
   });
 
-  test('an authority without its root is named', async (t) => {
+  test('an intermediate CA without its root is reported', async (t) => {
     const { folder, nodePaths } = makeCertificates(t);
     makeCertificate(folder, 'between', 'authority', HERE, { more: 'basicConstraints=CA:TRUE' });
     makeCertificate(folder, 'node', 'between', HERE);
@@ -175,7 +175,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => log.has('tls_bad_certificate', { verifyError: 'UNABLE_TO_GET_ISSUER_CERT' }), log.describe);
   });
 
-  test('a key of another type, and an authority that has lost its line ends or is cut off, refuse the start', async (t) => {
+  test('a node fails to start with a key of the wrong type, or a CA that is truncated or has lost its newlines', async (t) => {
     const { node } = makeCertificates(t);
     const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
     for (const spoilt of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }, { ca: node.ca + node.ca.slice(0, 200) }])

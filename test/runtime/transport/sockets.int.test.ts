@@ -1,4 +1,6 @@
-/** What only the system's sockets do: a reset that drops what was sent, a dial without an answer, a late `drain`. */
+/**
+ * Tests behavior that only real sockets have: a reset that discards sent data, an unanswered dial and a late `drain`.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -33,7 +35,7 @@ async function withSink(t: TestContext, more: object): Promise<[LocalNode, Progr
 
 for (const isTls of [false, true])
   test(
-    `what was sent before a stop gets to a node that is busy and answers; TLS: ${isTls}`,
+    `messages sent before stop reach a peer that is busy and replies (TLS: ${isTls})`,
     { skip: isTls && skipWithoutOpenssl() },
     async (t) => {
       const [node, sink] = await withSink(t, isTls ? { tls: makeCertificates(t).nodePaths } : {});
@@ -46,26 +48,30 @@ for (const isTls of [false, true])
     },
   );
 
-test('a sender goes on under a high-water mark below that of the socket', { skip: skipWithoutOpenssl() }, async (t) => {
-  const [node] = await withSink(t, { tls: makeCertificates(t).nodePaths, limits: { highWaterBytes: 8192 } });
-  const sent = node.run(async (self) => {
-    for (let i = 0; i < 100; i++) {
-      self.send(SINK, { from: self.pid, bytes: Buffer.alloc(1000) });
-      await self.drained();
-    }
-  });
-  await beforeTimer(20_000, sent);
-});
+test(
+  'a sender resumes when the high-water mark is below that of the socket',
+  { skip: skipWithoutOpenssl() },
+  async (t) => {
+    const [node] = await withSink(t, { tls: makeCertificates(t).nodePaths, limits: { highWaterBytes: 8192 } });
+    const sent = node.run(async (self) => {
+      for (let i = 0; i < 100; i++) {
+        self.send(SINK, { from: self.pid, bytes: Buffer.alloc(1000) });
+        await self.drained();
+      }
+    });
+    await beforeTimer(20_000, sent);
+  },
+);
 
 test(
-  'a dial that gets no answer ends with its node',
+  'stopping a node aborts a dial that gets no answer',
   { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     const address = { host: '127.0.0.1', port: await freePort() };
     const listens = `net.createServer().listen(${JSON.stringify({ ...address, backlog: 1 })}, () => {
     fs.writeSync(1, 'ready'); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0); })`;
     await startProgram(t, process.execPath, ['-e', listens]).printed(/ready/);
-    // beyond its backlog Linux does not answer
+    // Fill the listen backlog, after which Linux ignores new connections.
     for (let i = 0; i < 2; i++)
       await once(
         connect(address)
@@ -83,7 +89,7 @@ test(
   },
 );
 
-test('no door can take the place of an EPMD that listens everywhere', async (t) => {
+test('an EPMD proxy does not occupy the port of an EPMD server that listens on all interfaces', async (t) => {
   const address = { host: '0.0.0.0', port: await freePort() };
   const door = new EpmdDoor({ env: realEnv, transport: tcpTransport, address }, () => ['127.0.0.1']);
   t.after(() => door.close());
@@ -91,6 +97,6 @@ test('no door can take the place of an EPMD that listens everywhere', async (t) 
   await start(t, { epmd: address });
 });
 
-test('a node that may be silent for ever starts', async (t) => {
+test('a node starts with a silenceMs of Infinity', async (t) => {
   await start(t, { silenceMs: Infinity, resolve: () => null });
 });

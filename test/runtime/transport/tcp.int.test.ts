@@ -1,4 +1,4 @@
-/** Whole nodes over real sockets, with our EPMD. */
+/** Tests the distribution layer over real sockets, with the built-in EPMD server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TestContext } from 'node:test';
@@ -43,7 +43,7 @@ test('two nodes find each other through EPMD and exchange messages', async (t) =
   assert.deepEqual([a.events, b.events], [[`up ${b.name.name}`], [`up ${a.name.name}`]]);
 });
 
-test('simultaneous connects over TCP end in one usable connection', async (t) => {
+test('simultaneous connects over TCP result in one usable connection', async (t) => {
   const directory = await epmdDirectory(t);
   for (let round = 0; round < 15; round++) {
     const a = await startTestNode(`a${round}@127.0.0.1`, { directory });
@@ -56,7 +56,7 @@ test('simultaneous connects over TCP end in one usable connection', async (t) =>
   }
 });
 
-test('a taken name and a used port are errors that say what to do', async (t) => {
+test('a port in use and a taken name fail the start with port_in_use and name_taken', async (t) => {
   const directory = await epmdDirectory(t);
   const a = await start(t, 'a@127.0.0.1', { directory });
   const listen = { host: '127.0.0.1', port: a.dist.port };
@@ -64,13 +64,13 @@ test('a taken name and a used port are errors that say what to do', async (t) =>
   await assert.rejects(startTestNode('a@127.0.0.1', { directory }), errorWith('name_taken', { name: 'a@127.0.0.1' }));
 });
 
-test('an address that is not of this machine is bad_address', async () => {
+test('listening on an address of another machine fails with bad_address', async () => {
   const directory = createResolveDirectory(() => null);
   const listen = { host: '203.0.113.7', port: 0 };
   await assert.rejects(startTestNode('a@h', { directory, listen }), (error) => hasCode(error, 'bad_address'));
 });
 
-test('a name is free for a new node right after its old one stopped, with another creation', async (t) => {
+test('a new node can take a name right after its old node stopped, and gets a new creation', async (t) => {
   const directory = await epmdDirectory(t);
   const first = await startTestNode('a@127.0.0.1', { directory });
   await first.dist.stop();
@@ -78,7 +78,7 @@ test('a name is free for a new node right after its old one stopped, with anothe
   assert.notEqual(first.dist.creation, second.dist.creation);
 });
 
-test('another cookie over TCP: both sides say bad_cookie', async (t) => {
+test('with different cookies over TCP, both sides report bad_cookie', async (t) => {
   const directory = await epmdDirectory(t);
   const a = await start(t, 'a@127.0.0.1', { directory, cookie: 'other' });
   const b = await start(t, 'b@127.0.0.1', { directory });
@@ -87,14 +87,14 @@ test('another cookie over TCP: both sides say bad_cookie', async (t) => {
   assert.deepEqual(b.events, ['error bad_cookie']);
 });
 
-test('a restarted node replaces its old connection, down before up', async (t) => {
+test('a restarted node replaces its old connection, and down is reported before up', async (t) => {
   const ports = new Map<string, number>();
   const directory = createResolveDirectory((name) => ({ host: '127.0.0.1', port: ports.get(name) ?? 1 }));
   const b = await start(t, 'b@h', { directory });
   ports.set('b@h', b.dist.port);
   const old = await start(t, 'a@h', { directory });
   assert.equal(await old.dist.connect(b.name), true);
-  // The old node still runs: from the outside that is a restart whose old socket has not been noticed to be dead.
+  // The old node keeps running. To the peer, this looks like a restart whose old socket is not yet known to be dead.
   const fresh = await start(t, 'a@h', { directory });
   sendText(fresh, b, 'hello');
   await until(() => b.messages.length === 1, 'the message');
@@ -104,7 +104,7 @@ test('a restarted node replaces its old connection, down before up', async (t) =
   assert.deepEqual(old.events, ['up b@h', 'down b@h closed']);
 });
 
-test('a user-given resolve needs no EPMD', async (t) => {
+test('nodes with a custom resolve function need no EPMD', async (t) => {
   const ports = { 'a@h': await freePort(), 'b@h': await freePort() };
   const port = (name: string): number => ports[name as keyof typeof ports];
   const directory = createResolveDirectory((name) => ({ host: '127.0.0.1', port: port(name) }));
@@ -116,7 +116,7 @@ test('a user-given resolve needs no EPMD', async (t) => {
   assert.ok(a.dist.creation > 3 && a.dist.creation !== b.dist.creation);
 });
 
-test('a 20 MB message passes while small ones of others go between its parts', async (t) => {
+test('small messages of other senders overtake a 20 MB message between its fragments', async (t) => {
   const directory = await epmdDirectory(t);
   const a = await start(t, 'a@127.0.0.1', { directory });
   const b = await start(t, 'b@127.0.0.1', { directory });
@@ -130,7 +130,7 @@ test('a 20 MB message passes while small ones of others go between its parts', a
   await drained;
 });
 
-test('a message per turn and byte keeps arriving when the socket delivers one byte at a time', async (t) => {
+test('ticks that are written one byte at a time keep the connection open until the peer closes it', async (t) => {
   const directory = await epmdDirectory(t);
   const b = await start(t, 'b@127.0.0.1', { directory });
   const peer = new RawPeer(tcpTransport, { host: '127.0.0.1', port: b.dist.port }, (raw) => raw.name('x@h'));
@@ -140,11 +140,11 @@ test('a message per turn and byte keeps arriving when the socket delivers one by
   for (const byte of [0, 0, 0, 0, 0, 0, 0, 0, 0]) peer.write(new Uint8Array([byte]));
   assert.deepEqual(b.events, ['up x@h']);
   peer.destroy();
-  await until(() => b.events.length === 2, 'the end');
+  await until(() => b.events.length === 2, 'the disconnect');
   assert.match(b.events[1] ?? '', /^down x@h (closed|reset)$/);
 });
 
-test('one peer that sends garbage does not disturb two others in the middle of their traffic', async (t) => {
+test('peers that send garbage do not disturb the traffic between two nodes', async (t) => {
   const directory = await epmdDirectory(t);
   const a = await start(t, 'a@127.0.0.1', { directory });
   const b = await start(t, 'b@127.0.0.1', { directory });
@@ -155,7 +155,10 @@ test('one peer that sends garbage does not disturb two others in the middle of t
     () => new RawPeer(tcpTransport, address, (raw) => raw.write(Buffer.alloc(99, 255))),
   );
   for (let i = 0; i < 1_000; i++) sendText(a, b, i);
-  await until(() => b.messages.length === 1_000 && bad.every(({ closed }) => closed !== null), 'all');
+  await until(
+    () => b.messages.length === 1_000 && bad.every(({ closed }) => closed !== null),
+    'all messages and disconnects',
+  );
   assert.deepEqual(
     b.events.filter((event) => !event.startsWith('error ')),
     [`up ${a.name.name}`],

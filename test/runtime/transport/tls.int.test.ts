@@ -1,4 +1,4 @@
-/** Distribution over TLS: between our nodes, with OTP's, and with those who have no right to it. */
+/** Tests distribution over TLS between quorate nodes, with OTP nodes, and with peers that must be rejected. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -69,32 +69,36 @@ function startEcho(node: LocalNode): void {
 }
 
 for (const threads of SYSTEM_THREADS) {
-  test(`two nodes with certificates of one authority talk over TLS, threads ${threads}`, options, async (t) => {
-    const { node: pem, nodePaths } = makeCertificates(t);
-    const epmd = { port: await freePort() };
-    const a = await start(t, A, { tls: pem, threads, epmd });
-    const b = await start(t, B, { tls: nodePaths, threads, epmd });
-    startEcho(b.node);
-    await a.node.run(async (self) => {
-      const echo = tuple(atom('echo'), atom(B));
-      const ref = self.monitor(echo);
-      const large = 'x'.repeat(3_000_000);
-      self.send(echo, tuple(self.pid, large));
-      assert.equal(await self.receive(PATIENCE), large);
-      for (let i = 0; i < 2_000; i++) self.send(echo, tuple(self.pid, i));
-      for (let i = 0; i < 2_000; i++) assert.equal(await self.receive(PATIENCE), i);
-      await b.node.stop();
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
-    });
-  });
+  test(
+    `two nodes with certificates from the same CA communicate over TLS (threads: ${threads})`,
+    options,
+    async (t) => {
+      const { node: pem, nodePaths } = makeCertificates(t);
+      const epmd = { port: await freePort() };
+      const a = await start(t, A, { tls: pem, threads, epmd });
+      const b = await start(t, B, { tls: nodePaths, threads, epmd });
+      startEcho(b.node);
+      await a.node.run(async (self) => {
+        const echo = tuple(atom('echo'), atom(B));
+        const ref = self.monitor(echo);
+        const large = 'x'.repeat(3_000_000);
+        self.send(echo, tuple(self.pid, large));
+        assert.equal(await self.receive(PATIENCE), large);
+        for (let i = 0; i < 2_000; i++) self.send(echo, tuple(self.pid, i));
+        for (let i = 0; i < 2_000; i++) assert.equal(await self.receive(PATIENCE), i);
+        await b.node.stop();
+        assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      });
+    },
+  );
 }
 
-test('what goes over the wire is encrypted: neither node names nor messages are in it', options, async (t) => {
+test('a TLS node rejects a plaintext handshake without revealing its name', options, async (t) => {
   const { node: pem } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const a = await start(t, A, { tls: pem, epmd });
   const seen: Buffer[] = [];
-  // A plain connection that says what a plain node would say gets nothing from a TLS node but a TLS alert.
+  // A plaintext handshake message gets only a TLS alert in reply.
   const socket = connect(a.node.port, '127.0.0.1', () => socket.write(Buffer.from([0, 5, 0x4e, 0, 0, 0, 0])));
   socket.on('data', (bytes) => seen.push(bytes));
   const closed = new Promise((resolve) => socket.on('close', resolve));
@@ -107,21 +111,21 @@ interface Refusal {
   readonly label: string;
   readonly dialler: (certificates: Certificates) => NodeOptions;
   readonly target: (certificates: Certificates) => NodeOptions;
-  /** What the dialler and the target give as the reason. */
+  /** The reason that the dialer reports. `accepted` is the acceptor's error code, or null if it is not checked. */
   readonly dialled: string;
   readonly accepted: string | null;
 }
 
 const refusals: readonly Refusal[] = [
   {
-    label: 'a dialler whose certificate another authority signed',
+    label: 'a dialer with a certificate from another CA',
     dialler: ({ stranger }) => ({ tls: stranger }),
     target: ({ node }) => ({ tls: node }),
     dialled: 'tls_refused',
     accepted: 'tls_bad_certificate',
   },
   {
-    label: 'an acceptor whose certificate another authority signed',
+    label: 'an acceptor with a certificate from another CA',
     dialler: ({ node }) => ({ tls: node }),
     target: ({ stranger }) => ({ tls: stranger }),
     dialled: 'tls_bad_certificate',
@@ -135,14 +139,14 @@ const refusals: readonly Refusal[] = [
     accepted: null,
   },
   {
-    label: 'a plain node that dials one with TLS',
+    label: 'a plaintext node that dials a TLS node',
     dialler: () => ({}),
     target: ({ node }) => ({ tls: node }),
     dialled: 'closed',
     accepted: 'tls_failed',
   },
   {
-    label: 'a node with TLS that dials a plain one',
+    label: 'a TLS node that dials a plaintext node',
     dialler: ({ node }) => ({ tls: node }),
     target: () => ({}),
     dialled: 'tls_failed',
@@ -152,31 +156,31 @@ const refusals: readonly Refusal[] = [
 
 for (const { label, dialler, target, dialled, accepted } of refusals) {
   for (const threads of SYSTEM_THREADS) {
-    test(`${label} is refused, and both say why, threads ${threads}`, options, async (t) => {
+    test(`the connection fails and the reason is reported for ${label} (threads: ${threads})`, options, async (t) => {
       const certificates = makeCertificates(t);
       const epmd = { port: await freePort() };
       const a = await start(t, A, { ...dialler(certificates), threads, epmd });
       const b = await start(t, B, { ...target(certificates), threads, epmd });
       assert.equal(await a.node.connect(B), false);
-      await until(() => a.unreachable.length > 0, 'the dialler to say why');
+      await until(() => a.unreachable.length > 0, 'the dialer to report the reason');
       assert.deepEqual(a.unreachable, [dialled]);
       assert.deepEqual([...a.node.nodes(), ...b.node.nodes()], []);
       if (accepted === null) return;
-      await until(() => b.refused.length > 0, 'the acceptor to say why');
+      await until(() => b.refused.length > 0, 'the acceptor to report the reason');
       assert.equal(b.refused[0]?.code, accepted);
       assert.match(b.refused[0]?.message ?? '', /127\.0\.0\.1:\d+/);
     });
   }
 }
 
-test('a client without a certificate is refused before the distribution hears of it', options, async (t) => {
+test('a client without a certificate is rejected before the distribution handshake', options, async (t) => {
   const { node: pem } = makeCertificates(t);
   const b = await start(t, B, { tls: pem, epmd: { port: await freePort() } });
   const socket = connectTls({ host: '127.0.0.1', port: b.node.port, ca: pem.ca });
   const bytes: Buffer[] = [];
   socket.on('data', (chunk: Buffer) => bytes.push(chunk));
   socket.on('error', () => undefined);
-  // A whole first message of the distribution, sent at once.
+  // Send a complete name message immediately.
   socket.on('secureConnect', () =>
     socket.write(Buffer.from('\0\x15N\0\0\0\x0d\x07\xdf\x7f\xbc\0\0\0\x09\0\x03x@h', 'latin1')),
   );
@@ -186,12 +190,12 @@ test('a client without a certificate is refused before the distribution hears of
   assert.equal(Buffer.concat(bytes).length, 0);
 });
 
-test('what goes wrong with a connection after it was refused ends no program', options, async (t) => {
+test('a socket error after a connection was rejected does not crash the OS process', options, async (t) => {
   const { node: pem } = makeCertificates(t);
   const accepted: TLSSocket[] = [];
   const emit = Reflect.get(Server.prototype, 'emit') as (this: Server, ...event: unknown[]) => boolean;
   t.mock.method(Server.prototype, 'emit', function (this: Server, ...event: unknown[]) {
-    // as before Node 20.20, which has no listener of its own then
+    // Simulate Node.js before 20.20, which has no error listener of its own at this point.
     if (event[0] === 'secureConnection') accepted.push((event[1] as TLSSocket).removeAllListeners('error'));
     return emit.apply(this, event);
   });
@@ -203,25 +207,21 @@ test('what goes wrong with a connection after it was refused ends no program', o
   );
 });
 
-test(
-  'a system thread is replaced also when the files of the certificate cannot be read any more',
-  options,
-  async (t) => {
-    const { node: pem, nodePaths } = makeCertificates(t);
-    const epmd = { port: await freePort() };
-    const log = new LogRecorder();
-    const a = await start(t, A, { tls: pem, epmd });
-    const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: log.logger });
-    assert.equal(await a.node.connect(B), true);
-    rmSync(nodePaths.key);
-    b.node.killThread(1);
-    await until(() => a.node.nodes().length === 0);
-    await until(() => a.node.connect(B));
-    await until(() => log.has('tls_unreadable', { detail: /tls.key/ }));
-  },
-);
+test('the system thread is replaced even if the certificate files are no longer readable', options, async (t) => {
+  const { node: pem, nodePaths } = makeCertificates(t);
+  const epmd = { port: await freePort() };
+  const log = new LogRecorder();
+  const a = await start(t, A, { tls: pem, epmd });
+  const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: log.logger });
+  assert.equal(await a.node.connect(B), true);
+  rmSync(nodePaths.key);
+  b.node.killThread(1);
+  await until(() => a.node.nodes().length === 0);
+  await until(() => a.node.connect(B));
+  await until(() => log.has('tls_unreadable', { detail: /tls.key/ }));
+});
 
-/** Says what a node would say first, and hangs up when there is an answer and a session. */
+/** Sends a name message over TLS, and disconnects once it has both a reply and a TLS session. */
 async function introduce(port: number, more: ConnectionOptions) {
   const socket = connectTls({ host: '127.0.0.1', port, ...more });
   const seen: { session: Buffer | null; answered: boolean } = { session: null, answered: false };
@@ -231,13 +231,13 @@ async function introduce(port: number, more: ConnectionOptions) {
   socket.on('error', () => undefined);
   const claim = { name: 'x@h', flags: ourFlags({ hidden: true }), creation: 9, hello: new Uint8Array(0) };
   socket.on('secureConnect', () => socket.write(withLength(encodeName(claim), 4)));
-  await until(() => socket.destroyed || (seen.answered && seen.session !== null), 'an answer or the end');
+  await until(() => socket.destroyed || (seen.answered && seen.session !== null), 'a reply or a disconnect');
   socket.destroy();
   await closed;
   return seen;
 }
 
-test('who resumes the session of a node needs its certificate and key all the same', options, async (t) => {
+test('a client that resumes a TLS session still needs a certificate and key', options, async (t) => {
   const { node: pem } = makeCertificates(t);
   const b = await start(t, B, { tls: pem, epmd: { port: await freePort() } });
   const { session, answered } = await introduce(b.node.port, pem);
@@ -248,7 +248,7 @@ test('who resumes the session of a node needs its certificate and key all the sa
   assert.equal(b.refused[0]?.code, 'tls_no_certificate');
 });
 
-test('a certificate for another host is taken when hosts are not to be verified', options, async (t) => {
+test('a certificate for another host is accepted if verifyHost is false', options, async (t) => {
   const { node: pem, elsewhere } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const a = await start(t, A, { tls: { ...pem, verifyHost: false }, epmd });
@@ -256,7 +256,7 @@ test('a certificate for another host is taken when hosts are not to be verified'
   assert.equal(await a.node.connect(B), true);
 });
 
-test('the cookie is needed over TLS too', options, async (t) => {
+test('the cookie is also required over TLS', options, async (t) => {
   const { node: pem } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const a = await start(t, A, { tls: pem, cookie: 'another', epmd });
@@ -268,7 +268,7 @@ test('the cookie is needed over TLS too', options, async (t) => {
 });
 
 test(
-  'a file that is not there or empty, text that is no certificate and a key that does not fit are bad_certificate',
+  'a missing or empty file, an invalid certificate and a mismatched key fail with bad_certificate',
   options,
   async (t) => {
     const { node: pem, stranger } = makeCertificates(t);
@@ -289,7 +289,7 @@ test(
   },
 );
 
-/** Arguments for an OTP node that speaks TLS with that certificate. */
+/** Returns the `erl` arguments for TLS distribution with the certificate `name`. */
 function erlTls(folder: string, name: string): readonly string[] {
   const own = `{cacertfile,"${folder}/authority.pem"},{certfile,"${folder}/${name}.pem"},{keyfile,"${folder}/${name}.key"},{verify,verify_peer}`;
   const file = join(folder, `${name}.conf`);
@@ -298,7 +298,7 @@ function erlTls(folder: string, name: string): readonly string[] {
 }
 
 for (const threads of SYSTEM_THREADS) {
-  test(`an OTP node over TLS connects to us, pings us and gets answers, threads ${threads}`, withErl, async (t) => {
+  test(`an OTP node can connect, ping and exchange messages over TLS (threads: ${threads})`, withErl, async (t) => {
     const certificates = makeCertificates(t);
     const epmdPort = await freePort();
     const a = await start(t, LOCAL, { tls: certificates.node, threads, epmd: { port: epmdPort } });
@@ -313,7 +313,7 @@ for (const threads of SYSTEM_THREADS) {
     assert.equal(await erl.eval(large), '{5000000,1}');
   });
 
-  test(`we connect to an OTP node over TLS and hear when it dies, threads ${threads}`, withErl, async (t) => {
+  test(`a node connects to an OTP node over TLS and detects its death (threads: ${threads})`, withErl, async (t) => {
     const certificates = makeCertificates(t);
     const epmdPort = await freePort();
     const a = await start(t, LOCAL, { tls: certificates.node, threads, epmd: { port: epmdPort } });
@@ -332,24 +332,28 @@ for (const threads of SYSTEM_THREADS) {
   });
 }
 
-test('an OTP node with a certificate of another authority is refused, and so are we by it', withErl, async (t) => {
-  const certificates = makeCertificates(t);
-  const epmdPort = await freePort();
-  const a = await start(t, LOCAL, { tls: certificates.node, epmd: { port: epmdPort } });
-  const erl = await startErl({
-    name: 'erl@localhost',
-    cookie,
-    epmdPort,
-    shortNames: true,
-    args: erlTls(certificates.folder, 'stranger'),
-  });
-  t.after(() => erl.kill());
-  assert.equal(await erl.eval(`net_adm:ping('${LOCAL}')`), 'pang');
-  assert.equal(await a.node.connect('erl@localhost'), false);
-  assert.deepEqual(a.unreachable, ['tls_bad_certificate']);
-});
+test(
+  'connections with an OTP node whose certificate is from another CA fail in both directions',
+  withErl,
+  async (t) => {
+    const certificates = makeCertificates(t);
+    const epmdPort = await freePort();
+    const a = await start(t, LOCAL, { tls: certificates.node, epmd: { port: epmdPort } });
+    const erl = await startErl({
+      name: 'erl@localhost',
+      cookie,
+      epmdPort,
+      shortNames: true,
+      args: erlTls(certificates.folder, 'stranger'),
+    });
+    t.after(() => erl.kill());
+    assert.equal(await erl.eval(`net_adm:ping('${LOCAL}')`), 'pang');
+    assert.equal(await a.node.connect('erl@localhost'), false);
+    assert.deepEqual(a.unreachable, ['tls_bad_certificate']);
+  },
+);
 
-test('an OTP node tells us that it does not take our certificate', withErl, async (t) => {
+test('a dial fails with tls_refused if an OTP node rejects the certificate', withErl, async (t) => {
   const certificates = makeCertificates(t);
   const epmdPort = await freePort();
   const a = await start(t, LOCAL, { tls: certificates.stranger, epmd: { port: epmdPort } });
@@ -365,25 +369,29 @@ test('an OTP node tells us that it does not take our certificate', withErl, asyn
   assert.deepEqual(a.unreachable, ['tls_refused']);
 });
 
-test('two connections from one port, to two addresses of a node, are told apart', options, async (t) => {
-  if (process.platform !== 'linux') return t.skip('there is no 127.0.0.2');
-  const { node: tls } = makeCertificates(t);
-  const [port, localPort] = [await freePort(), await freePort()];
-  const a = await start(t, A, { tls, epmd: { port: await freePort() }, listen: { host: '0.0.0.0', port } });
-  const open = async (host: string): Promise<Socket> => {
-    const socket = connect({ host, port, localAddress: '127.0.0.1', localPort }).on('error', () => undefined);
-    t.after(() => socket.destroy());
-    await once(socket, 'connect');
-    return socket;
-  };
-  for (const [i, socket] of [await open('127.0.0.1'), await open('127.0.0.2')].entries()) {
-    connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
-    await until(() => a.refused.length > i, 'its refusal', PATIENCE.timeoutMs);
-    assert.equal(a.refused[i]?.code, 'tls_no_certificate');
-  }
-});
+test(
+  'two connections from the same port to different addresses of a node are handled separately',
+  options,
+  async (t) => {
+    if (process.platform !== 'linux') return t.skip('there is no 127.0.0.2');
+    const { node: tls } = makeCertificates(t);
+    const [port, localPort] = [await freePort(), await freePort()];
+    const a = await start(t, A, { tls, epmd: { port: await freePort() }, listen: { host: '0.0.0.0', port } });
+    const open = async (host: string): Promise<Socket> => {
+      const socket = connect({ host, port, localAddress: '127.0.0.1', localPort }).on('error', () => undefined);
+      t.after(() => socket.destroy());
+      await once(socket, 'connect');
+      return socket;
+    };
+    for (const [i, socket] of [await open('127.0.0.1'), await open('127.0.0.2')].entries()) {
+      connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
+      await until(() => a.refused.length > i, 'its refusal', PATIENCE.timeoutMs);
+      assert.equal(a.refused[i]?.code, 'tls_no_certificate');
+    }
+  },
+);
 
-test('a key may be bytes, and is in no error when it is taken for a path', options, async (t) => {
+test('a key can be a Buffer, and a key that is mistaken for a path never appears in an error', options, async (t) => {
   const { node: pem } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const start = (key: string | Buffer) => LocalNode.start({ name: A, cookie, epmd, tls: { ...pem, key } });
