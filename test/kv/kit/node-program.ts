@@ -104,7 +104,7 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
       // A process that takes its thread along when it is told to end.
       const owner = quorate.node.spawn((self) => self.receive(() => false));
       const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-      const pid = await quorate.node.spawn(placed, 'takeThreadAlong', [owner, 'uncaught'], args[1] as object);
+      const pid = await quorate.node.spawn(placed, 'takeDownThread', [owner, 'uncaught'], args[1] as object);
       bound.set(String(key), pid);
       return PaxosKV.put(key, 'bound', { pid });
     }

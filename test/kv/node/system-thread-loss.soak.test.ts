@@ -135,7 +135,7 @@ test('a node whose system thread is blocked is first not ready, and later not li
   const a = await start(t);
   assert.ok(a.health().ready);
   const { systemThread: thread } = a.node;
-  await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread }));
+  await a.node.run((self) => self.spawn(PLACED, 'loopForever', [self.pid], { thread }));
   await until(() => !a.health().ready);
   assert.deepEqual(
     a.health().waits.map((reason) => reason.code === 'store_thread_blocked' && reason.thread),
@@ -152,7 +152,7 @@ test('a node whose system thread is blocked is first not ready, and later not li
 test('a shutdown kills a blocked system thread and logs that', async (t) => {
   const log = new LogRecorder();
   const a = await start(t, { logger: log.logger });
-  await a.node.run((self) => self.spawn(PLACED, 'loopForEver', [self.pid], { thread: a.node.systemThread }));
+  await a.node.run((self) => self.spawn(PLACED, 'loopForever', [self.pid], { thread: a.node.systemThread }));
   await until(() => reasonCodes(a).includes('store_thread_blocked'));
   t.mock.method(realEnv, 'now', () => performance.now() + 10_000);
   const beganMs = performance.now();

@@ -35,7 +35,7 @@ for (const threads of [0, 2]) {
     test('a linked child outlives a parent that exited normally before the spawn reply', () =>
       node.run(async (self) => {
         self.spawn(
-          (own) => void own.spawnRequest(placed, 'blockWhenTold', [self.pid], { thread, link: true, name: 'left' }),
+          (own) => void own.spawnRequest(placed, 'blockOnMessage', [self.pid], { thread, link: true, name: 'left' }),
         );
         assert.equal(await self.receive(PATIENCE), atom('ready'));
         const isEnd = isDown(self.monitor('left'));
@@ -159,7 +159,7 @@ describe('between threads', () => {
 
   test("a pending processInfo resolves to undefined when the target's thread dies", async () => {
     await node.run(async (self) => {
-      const busy = await self.spawn(placed, 'loopForEver', [self.pid], { thread: 2 });
+      const busy = await self.spawn(placed, 'loopForever', [self.pid], { thread: 2 });
       await self.receive((message) => message === atom('looping'), PATIENCE);
       const asked = self.processInfo(busy);
       node.killThread(2);

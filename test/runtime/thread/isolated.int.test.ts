@@ -31,7 +31,7 @@ describe('isolated processes', () => {
     inNode(async (self) => {
       self.trapExit(true);
       const bystander = await isolated(self, 'echo', self.pid);
-      const pid = await self.spawn(placed, 'loopForEver', [self.pid], { isolated: true, link: true, name: 'looper' });
+      const pid = await self.spawn(placed, 'loopForever', [self.pid], { isolated: true, link: true, name: 'looper' });
       const ref = self.monitor(pid);
       await self.receive(isLooping, PATIENCE);
       assert.ok(pidThread(pid) > 2 && pidThread(pid) !== pidThread(bystander));
@@ -71,7 +71,7 @@ describe('isolated processes', () => {
     'kill stops a process whose loop is started by a message that arrives together with the kill',
     inNode(async (self) => {
       self.trapExit(true);
-      const pid = await isolated(self, 'takeThreadAlong', self.pid, 'loop');
+      const pid = await isolated(self, 'takeDownThread', self.pid, 'loop');
       const ref = self.monitor(pid);
       await self.receive(PATIENCE);
       self.send(pid, 'now');

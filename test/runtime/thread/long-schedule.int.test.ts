@@ -54,7 +54,7 @@ test('a blocked thread is reported with its process and duration, and reported a
   t.after(() => longScheduleChannel.unsubscribe(onReport));
   const { next, reports } = collect(node);
   await node.run(async (self: Self) => {
-    const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 2 });
+    const pid = await self.spawn(placed, 'blockOnMessage', [self.pid], { thread: 2 });
     await self.receive((message) => message === atom('ready'), PATIENCE);
     self.send(pid, 1600);
     const begun = await next((report) => report.thread === 2 && !report.ended);
@@ -77,7 +77,7 @@ test('a long turn that ends before the watchdog notices it is reported afterward
   t.after(() => node.stop());
   const { next } = collect(node);
   await node.run(async (self) => {
-    const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 1 });
+    const pid = await self.spawn(placed, 'blockOnMessage', [self.pid], { thread: 1 });
     await self.receive((message) => message === atom('ready'), PATIENCE);
     self.send(pid, 550);
     const { durationMs } = await next((report) => report.thread === 1 && report.ended);
@@ -107,7 +107,7 @@ test('the report names a blocked isolated process, which can then be killed', as
   t.after(() => node.stop());
   const { next } = collect(node);
   await node.run(async (self) => {
-    const pid = await self.spawn(placed, 'loopForEver', [self.pid], { isolated: true });
+    const pid = await self.spawn(placed, 'loopForever', [self.pid], { isolated: true });
     const { pid: found } = await next(({ pid: stuck }) => pid.equals(stuck));
     const ref = self.monitor(found!);
     self.exit(found!, Exit.kill);
@@ -137,7 +137,7 @@ test('a busy thread that keeps returning to its event loop is not reported', asy
   const { reports } = collect(node);
   await node.run(async (self) => {
     for (let busyMs = 0; busyMs < 2500; busyMs += 100) {
-      const pid = await self.spawn(placed, 'blockWhenTold', [self.pid], { thread: 1 });
+      const pid = await self.spawn(placed, 'blockOnMessage', [self.pid], { thread: 1 });
       await self.receive((message) => message === atom('ready'), PATIENCE);
       self.send(pid, 100);
       await self.receive((message) => message === atom('unblocked'), PATIENCE);

@@ -73,7 +73,7 @@ test('leastLoaded avoids both the fullest thread and a blocked thread', async (t
   });
   await node.run(async (self) => {
     await threadsOf(self, 30, 1);
-    const blocker = await self.spawn(placed, 'loopForEver', [self.pid], { thread: 3 });
+    const blocker = await self.spawn(placed, 'loopForever', [self.pid], { thread: 3 });
     await self.receive((message) => message === atom('looping'), PATIENCE);
     await stuck;
     assert.deepEqual(counts(await threadsOf(self, 10, 'leastLoaded')), { 2: 10 });

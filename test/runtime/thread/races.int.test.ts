@@ -72,7 +72,7 @@ for (const by of ['name', 'message', 'spawn'])
     test(`a thread that was blocked sees a process on a newer thread as alive: by ${by}, ${JSON.stringify(place)}`, () =>
       node.run(async (self) => {
         const path = join(folder, `${by}-${place.thread}`);
-        const late = await self.spawn(RACING, 'meetLate', [self.pid, path, by], { thread: 1, link: true });
+        const late = await self.spawn(RACING, 'contactAfterHold', [self.pid, path, by], { thread: 1, link: true });
         self.send(late, 'go');
         await held(path);
         if (place.thread !== undefined) {
@@ -101,7 +101,7 @@ test("an offloaded call is cancelled when its caller's thread dies, and the next
 test('a message that arrived while the thread was blocked is received before the timeout fires', () =>
   node.run(async (self) => {
     const path = join(folder, 'timeout');
-    await self.spawn(RACING, 'answerTheHeld', [self.pid, path, 600], { thread: 1 });
+    await self.spawn(RACING, 'replyWhileHeld', [self.pid, path, 600], { thread: 1 });
     setImmediate(hold, path);
     assert.equal(await self.receive({ timeoutMs: 500 }), 'in time');
   }));

@@ -53,7 +53,7 @@ async function place(self: Self, exported: string, args: unknown[], options: obj
 async function watchDeath(self: Self, how: string, options: object): Promise<void> {
   const check = deaths[how] as (reason: unknown) => void;
   self.trapExit(true);
-  const pid = await place(self, 'takeThreadAlong', [self.pid, how], { ...options, name: 'victim' });
+  const pid = await place(self, 'takeDownThread', [self.pid, how], { ...options, name: 'victim' });
   const told = await self.receive((message) => isTagged(message, atom('alias'), 2), PATIENCE);
   const victim = tuple(atom('victim'), atom(OTHER));
   const [byPid, byName, given] = [self.monitor(pid), self.monitor(victim), self.monitor(pid)];

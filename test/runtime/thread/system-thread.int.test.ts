@@ -121,7 +121,7 @@ test('a thread that starts later knows the connected nodes, and loses them when 
   assert.equal(await node.connect(other.nodeAtom), true);
   await node.run(async (self) => {
     const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-    await self.spawn(placed, 'watchFar', [far, self.pid], { isolated: true });
+    await self.spawn(placed, 'monitorRemote', [far, self.pid], { isolated: true });
     assert.equal(await self.receive(PATIENCE), atom('seen'));
     node.killThread(1);
     assert.equal(await self.receive(PATIENCE), Exit.noconnection);

@@ -225,7 +225,7 @@ describe('a thread that dies', () => {
   test('killing a looping thread kills its processes, fires their links and monitors, and starts a replacement', () =>
     expectLoss(
       async (self) => {
-        await start(self, 'loopForEver', 2, self.pid);
+        await start(self, 'loopForever', 2, self.pid);
         await self.receive((message) => message === atom('looping'), PATIENCE);
         node.killThread(2);
       },
@@ -268,7 +268,7 @@ describe('a thread that dies', () => {
   test('a thread that is blocked while another dies is notified when it resumes', () =>
     node.run(async (self) => {
       const other = await start(self, 'waitFor', 2);
-      const blocker = await start(self, 'blockWhenTold', 1, self.pid);
+      const blocker = await start(self, 'blockOnMessage', 1, self.pid);
       await self.receive((message) => message === atom('ready'), PATIENCE);
       await start(self, 'linkTo', 1, other, true, self.pid);
       await self.receive((message) => message === atom('linked'), PATIENCE);
@@ -323,12 +323,12 @@ test('a replacement thread does not receive offload results that were meant for 
   t.after(() => node.stop());
   const path = join(folder, 'go');
   await node.run(async (self) => {
-    await start(self, 'offloadWord', 2, 'former', path, self.pid);
+    await start(self, 'offloadEcho', 2, 'former', path, self.pid);
     assert.equal(await self.receive(PATIENCE), atom('asked'));
     const replaced = new Promise((resolve) => node.on('thread', (_, what) => what === 'replaced' && resolve(what)));
     node.killThread(2);
     await replaced;
-    await start(self, 'offloadWord', 2, 'present', path, self.pid);
+    await start(self, 'offloadEcho', 2, 'present', path, self.pid);
     assert.equal(await self.receive(PATIENCE), atom('asked'));
     await (await open(path, 'w')).close();
     assert.equal(await self.receive(PATIENCE), 'present');
@@ -344,7 +344,7 @@ test('killing an exited isolated process does not affect the next process with t
     const former = await isolated('exitNow', Exit.normal);
     // Spawn until the thread number is reused. The old thread may still be ending while the next one loads.
     const nextThere = async (left: number): Promise<Pid> => {
-      const pid = await isolated('blockWhenTold', self.pid);
+      const pid = await isolated('blockOnMessage', self.pid);
       await self.receive(PATIENCE);
       assert.ok(left > 0, 'the thread number was never reused');
       return pidThread(pid) === pidThread(former) ? pid : nextThere(left - 1);

@@ -17,7 +17,7 @@ for (const kind of Object.keys(ODD))
     t.after(() => node.stop());
     await node.run(async (self) => {
       for (const place of [{ isolated: true }, { thread: 1 }]) {
-        const pid = await self.spawn(odd, 'throwWhenTold', [], place);
+        const pid = await self.spawn(odd, 'throwOnMessage', [], place);
         const ref = self.monitor(pid);
         self.send(pid, [kind, self.pid]);
         assert.equal(await self.receive(), 'last words');
@@ -50,7 +50,7 @@ test('an uncaughtException handler gets the whole error, and its thread keeps ru
   const node = await LocalNode.start({ threads: 1, logger: false });
   t.after(() => node.stop());
   await node.run(async (self) => {
-    const [pid] = await self.spawnMonitor(odd, 'throwAndGoOn', [self.pid], { thread: 1 });
+    const [pid] = await self.spawnMonitor(odd, 'throwRepeatedly', [self.pid], { thread: 1 });
     assert.equal(await self.receive(), true);
     self.send(pid, 'again');
     assert.equal(await self.receive(), true);
@@ -83,7 +83,7 @@ for (const kind of Object.keys(LISTENERS))
       const node = await LocalNode.start({ threads: 1, logger: false, ...entry });
       t.after(() => node.stop());
       await node.run(async (self) => {
-        const [pid, ref] = await self.spawnMonitor(isHooked ? 'hooked' : odd, 'exitWhenTold', [self.pid], {
+        const [pid, ref] = await self.spawnMonitor(isHooked ? 'hooked' : odd, 'exitOnMessage', [self.pid], {
           thread: 1,
         });
         self.send(pid, kind);
@@ -98,7 +98,7 @@ test('an offloaded call that exits rejects with thread_ended, and its failing ex
   t.after(() => node.stop());
   const { mock } = t.mock.method(process.stderr, 'write', () => true);
   await assert.rejects(
-    node.run(() => offload(odd, 'exitPast', ['throws'])),
+    node.run(() => offload(odd, 'exitWithListener', ['throws'])),
     { code: 'thread_ended' },
   );
   await until(() => mock.calls.some((call) => /exit listener.*a listener that fails/.test(String(call.arguments))));

@@ -36,7 +36,7 @@ test('a call waits for a blocked registry for as long as its own timeout allows'
     await Registry.startLink({ name: 'slow', keys: 'unique' }, { thread: 1 });
     const name = Registry.via('slow', 'key');
     await Echo.start(undefined, { name });
-    const pid = await node.spawn(RACING, 'holdWhenTold', [6000], { thread: 1 });
+    const pid = await node.spawn(RACING, 'holdOnMessage', [6000], { thread: 1 });
     await node.run((self) => (self.send(pid, self.pid), self.receive()));
     const patient = node.run(() => GenServer.call(name, 'late', { timeoutMs: 60_000 }));
     await assert.rejects(GenServer.call(name, 1, { timeoutMs: 10 }), { code: 'timeout' });
