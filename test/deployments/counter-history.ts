@@ -1,6 +1,6 @@
 /** Checks the journal of counter-program.ts. All instances append to one file, so its order is that of real time. */
 
-/** With this many actors, nearly every fault hits the owner of one. */
+/** The number of actors. With this many, nearly every fault hits the owner of an actor. */
 export const KEYS = 6;
 export const LEASE_MS = 1500;
 
@@ -22,7 +22,7 @@ interface Caller {
   acknowledged: number;
   /** This also counts the increments that are in flight or have an unknown outcome. */
   possible: number;
-  /** What its latest call adds, and the lowest total that the call may return. */
+  /** The amount that the caller's latest call adds, and the lowest total that the call may return. */
   step: number;
   least: number;
 }

@@ -1,3 +1,4 @@
+/** Negative controls for the checker of counter histories. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findViolations, type CounterEntry, type CounterEvent } from './counter-history.ts';

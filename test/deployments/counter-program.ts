@@ -1,4 +1,4 @@
-/** An application that calls counter actors without end, and appends each call and its end to `TESTS_JOURNAL`. */
+/** An application that calls counter actors in a loop, and appends each call and its result to `TESTS_JOURNAL`. */
 import { randomInt, randomUUID } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';

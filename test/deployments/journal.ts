@@ -18,7 +18,7 @@ export interface JournalEntry {
 }
 
 export class Journal {
-  /** The instances need this in their environment. */
+  /** The environment variables that the instances need. */
   readonly environment: { readonly TESTS_JOURNAL: string };
 
   constructor(test: Owner) {

@@ -1,3 +1,4 @@
+/** Negative controls for the checker of deployment journals. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findViolations, type JournalEntry } from './journal.ts';

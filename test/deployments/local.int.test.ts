@@ -41,7 +41,7 @@ test('after kill -9 of the voter, another process serves promptly and a survivor
   }
 });
 
-/** It keeps writing for much longer than a watcher waits before a restart. */
+/** An application that keeps writing for much longer than a file watcher waits before a restart. */
 const application = (version: string): string => `
   import { kv, startQuorate } from ${JSON.stringify(new URL('../../kv/index.js', import.meta.url))};
   console.log('started ${version}');

@@ -1,3 +1,4 @@
+/** The deployment program in local mode, as workers of `node:cluster`. */
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
@@ -11,7 +12,7 @@ import { Journal, type JournalEntry } from './journal.ts';
 const WORKERS = 4;
 const KILLS = 20;
 
-test('local mode under node:cluster survives 20 kills, the voter among them', async (t) => {
+test('local mode under node:cluster survives 20 kills, including kills of the voter', async (t) => {
   // Hooks run in the order of their registration, and the directories must outlive the workers.
   t.after(async () => {
     primary.kill();

@@ -1,3 +1,4 @@
+/** The deployment program in local mode, under the real PM2. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,7 +14,7 @@ import { Journal, PROGRAM } from './journal.ts';
 
 const PM2 = join(repositoryRoot, 'node_modules', 'pm2', 'bin', 'pm2');
 
-test('local mode under PM2: one instance, scale to four, reload, scale to one', async (t) => {
+test('local mode under PM2 keeps working when it scales from one to four instances, reloads and scales back', async (t) => {
   // Hooks run in the order of their registration, and PM2 needs its directory to stop.
   t.after(() => pm2('kill'));
   const journal = new Journal(t);

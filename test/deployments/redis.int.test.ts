@@ -31,7 +31,7 @@ test(
     assert.deepEqual(remaining.toSorted(), urlsOf([killed, kept, added]).toSorted());
     await untilWorking();
 
-    // The quorum now needs the server that the instances were never told about.
+    // The quorum now needs the added server, which is not in the environment of the instances.
     await Promise.all([removed.kill(), kept.kill()]);
     await untilWorking();
     await Promise.all(instances.map((one) => (one.kill('SIGTERM'), one.ended())));

@@ -231,7 +231,7 @@ export const CONTRACT: Readonly<Record<string, Check>> = {
   'every client reads the latest completed write': readsLatestWrite,
   'concurrent reads never go back in time': readsNeverGoBack,
   'concurrent changes from several clients are atomic': changesAtomically,
-  'a change applies at most once, and its outcome is truthful': appliesAtMostOnce,
+  'a change applies at most once, and its reported outcome is correct': appliesAtMostOnce,
   'KEEP leaves the value and the version as they are': keeps,
   'a change rejects with the error that its function throws': rejectsWithThrownError,
   'a value that is too large or cannot be encoded is refused': refusesInvalidValues,

@@ -15,13 +15,13 @@ import { accepted, encodeValue } from '../../../kv/key.ts';
 import { Clockwork, settle } from '../../../kv/tools/testing/clockwork.ts';
 import { CONTRACT, describeContract, type Check, type Store, type WithStore } from './contract.ts';
 
-/** Each defect, and the check that must find it. */
+/** Each defect, with the check that must detect it. */
 const DEFECTS = [
   ['cached reads', 'every client reads the latest completed write'],
   ['cached reads', 'concurrent reads never go back in time'],
   ['lost updates', 'concurrent changes from several clients are atomic'],
-  ['retries after a lost reply', 'a change applies at most once, and its outcome is truthful'],
-  ['a lost reply reported as not applied', 'a change applies at most once, and its outcome is truthful'],
+  ['retries after a lost reply', 'a change applies at most once, and its reported outcome is correct'],
+  ['a lost reply reported as not applied', 'a change applies at most once, and its reported outcome is correct'],
   ['KEEP that writes', 'KEEP leaves the value and the version as they are'],
   ['swallowed errors', 'a change rejects with the error that its function throws'],
   ['no size limit', 'a value that is too large or cannot be encoded is refused'],

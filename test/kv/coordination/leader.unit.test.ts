@@ -1,4 +1,4 @@
-/** Leader election: one leader at a time, and what observers see of it. */
+/** Leader election has one leader at a time, and observers see every change. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listLocks, takeAway } from '../../../kv/coordination/locks/query.ts';
@@ -104,7 +104,7 @@ test('the next candidate leads when the node of the leader crashes', () =>
     await cluster.until(() => events.at(-1)?.node === 'n1@127.0.0.1', { withinMs: 200 });
   }));
 
-test('a leader that has lost its leadership is told, and cannot proclaim', () =>
+test('a leader that has lost its leadership sees its signal abort, and cannot proclaim', () =>
   simulate({}, async ({ nodes: [n1, n2] }) => {
     const leadership = await lead(n1, 'first');
     await n2.run(() => takeAway('leader', 'job', 200, () => undefined));

@@ -81,7 +81,7 @@ test('work under a lock can still call once while its node stops', () =>
     assert.deepEqual(outcomes, ['done', 'done', 'done']);
   }));
 
-test('a caller whose timeout is nearly over runs its function when the previous one fails', () =>
+test('a caller whose timeout is nearly over runs its function when the previous function fails', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const second = async (): Promise<string> => {
       await once('before', () => 1);
@@ -91,7 +91,7 @@ test('a caller whose timeout is nearly over runs its function when the previous 
     assert.equal(await cluster.node('n1').run(second), 'done');
   }));
 
-test('all callers return the same result, whenever the first one is partitioned', async () => {
+test('all callers return the same result, regardless of when the first caller is partitioned', async () => {
   for (let cutMs = 900; cutMs <= 1300; cutMs += 25)
     await simulate({ seed: 1, latencyMs: [10, 10] }, async (cluster) => {
       const results: unknown[] = [];

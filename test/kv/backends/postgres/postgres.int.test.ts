@@ -1,4 +1,4 @@
-/** What the Postgres backend does beyond the contract of `Registers`. */
+/** The behavior of the Postgres backend beyond the contract of `Registers`. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test, type TestContext } from 'node:test';
@@ -30,7 +30,7 @@ test('ten instances create the tables at once', { skip }, async (t) => {
   assert.ok(clients.every(({ events }) => !events.includes('dataLost')));
 });
 
-test('namespaces keep applications apart', { skip }, async (t) => {
+test('namespaces isolate applications from each other', { skip }, async (t) => {
   const [one, other] = [await open(t), await open(t)];
   await one.backend.change('key', increment);
   assert.equal(await other.backend.read('key'), null);
@@ -104,7 +104,7 @@ test('long keys and large values are stored and listed', { skip }, async (t) => 
   assert.ok((await Promise.all(keys.map((key) => backend.read(key)))).every((found) => found !== null));
 });
 
-test('old tombstones and writers are purged, and a purged writer carries on', { skip }, async (t) => {
+test('old tombstones and writers are purged, and a purged writer can still write', { skip }, async (t) => {
   const old = await open(t, 'purge');
   await old.backend.change('key', increment);
   await old.backend.change('key', () => null);

@@ -1,10 +1,11 @@
+/** The timeouts of a Postgres session, with a fake connection. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Session } from '../../../../kv/backends/postgres/session.ts';
 import { realEnv } from '../../../../runtime/internal.ts';
 import { until } from '../../../kit/wait.ts';
 
-test('refused connections do not lengthen the wait for a silent one', async (t) => {
+test('refused connections do not increase the timeout for an unresponsive connection', async (t) => {
   const timeoutsMs: number[] = [];
   const ignore = (): void => undefined;
   const exchange = (_: unknown, timeoutMs: number): Promise<never> => {

@@ -45,7 +45,7 @@ function untilVoting(admin: Client, fromEpoch: number): Promise<void> {
   return until(async () => Number(await admin.hGet(HASH, 'synced')) >= fromEpoch, 'the state transfer');
 }
 
-test('invalid URLs and a missing package are refused, without repeating a password', async (t) => {
+test('invalid URLs and a missing package are refused, without revealing a password', async (t) => {
   const urls = ['redis://a', 'redis://b', 'redis://c'];
   await assert.rejects(openInstance(t, urls, { client: null }), { code: 'module_not_found' });
   await assert.rejects(
@@ -178,7 +178,7 @@ test('the store stops when most servers are emptied, and restarts empty when all
   assert.ok((current?.version ?? 0) > (before?.version ?? Infinity));
 });
 
-test('full servers cause an outage until they have room again', { skip }, async (t) => {
+test('servers that are out of memory cause an outage until they have memory again', { skip }, async (t) => {
   const { servers, backend } = await startStore(t);
   const admins = await Promise.all(servers.map((server) => server.connect()));
   for (const admin of admins) await admin.configSet('maxmemory', '1');

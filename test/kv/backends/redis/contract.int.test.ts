@@ -5,7 +5,7 @@ import { openInstance, skipWithoutRedis, startServers, urlsOf } from '../../../k
 import { until } from '../../../kit/wait.ts';
 import { CONTRACT } from '../contract.ts';
 
-test('Redis mode keeps the contract of registers', { skip: skipWithoutRedis() }, async (t) => {
+test('Redis mode satisfies the contract of Registers', { skip: skipWithoutRedis() }, async (t) => {
   const servers = await startServers(t);
   for (const [namespace, check] of Object.entries(CONTRACT)) {
     await t.test(namespace, async (t) => {

@@ -59,8 +59,12 @@ function createRequest(random: Random, epoch: number, known: Ballot[]): Register
   }
 }
 
-test('a Redis server steps as an acceptor does', { skip: skipWithoutRedis() }, (t) => stepBeside(t));
-test('a Valkey server steps as an acceptor does', { skip: skipWithoutValkey() }, (t) => stepBeside(t, VALKEY));
+test('the Lua acceptor on Redis replies as the TypeScript acceptor does', { skip: skipWithoutRedis() }, (t) =>
+  stepBeside(t),
+);
+test('the Lua acceptor on Valkey replies as the TypeScript acceptor does', { skip: skipWithoutValkey() }, (t) =>
+  stepBeside(t, VALKEY),
+);
 
 async function stepBeside(t: TestContext, name?: string): Promise<void> {
   const client = await (await RedisServerProgram.start(t, ['--appendonly', 'no'], name)).connect();

@@ -116,7 +116,7 @@ test('a partitioned owner answers no read after another node has taken over', ()
     assert.equal(await on(owner).read(), 2);
   }));
 
-test('a read that blocks its thread for longer than the lease is not answered, but runs again', (t) => {
+test('a read that blocks its thread for longer than the lease is discarded and runs again', (t) => {
   let blockedMs = 0;
   class Blocking extends Counter {
     block(): number {
@@ -134,7 +134,7 @@ test('a read that blocks its thread for longer than the lease is not answered, b
   });
 });
 
-test('a throw rolls back state and timers, reaches the caller whole, and spares the next call', () => {
+test('a throw rolls back state and timers, reaches the caller with all fields, and does not affect the next call', () => {
   class SoldOut extends Error {
     override name = 'SoldOut';
     seats = [4, 5];
@@ -212,7 +212,7 @@ test('one write covers all calls that ran during the previous write', () =>
     assert.ok(new Set(repliedAtMs).size <= 3, String(repliedAtMs));
   }));
 
-test('a cycle is refused at once with its path, and a diamond is not', () => {
+test('a call cycle is refused at once with its path, and a diamond-shaped call graph is allowed', () => {
   let relayOf: (key: string) => ActorStub<Relay>;
   class Relay extends Actor {
     async pass(keys: string[]): Promise<string> {
@@ -256,7 +256,7 @@ test('a call whose deadline passed while it waited is not started', () =>
     assert.equal(await on(n1).read(), 1);
   }));
 
-test('a signal ends the wait for a call, and an aborted one sends nothing', () =>
+test('a signal ends the wait for a call, and a signal that is already aborted prevents the call', () =>
   simulateActors(Counter, { nodes: 1 }, ({ cluster, subjects }) =>
     cluster.nodes[0].run(async () => {
       const stub = subjects.get('a', { signal: AbortSignal.timeout(500) });

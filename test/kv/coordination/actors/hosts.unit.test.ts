@@ -13,7 +13,7 @@ async function countByNode(cluster: TestCluster, counters: Actors<Counter>, keys
   return cluster.nodes.map((node) => pids.filter((pid) => cluster.node(pid) === node).length);
 }
 
-test('activations that one node asks for are spread over all hosts', () =>
+test('actors that one node activates are spread over all hosts', () =>
   simulateActors(Counter, {}, async ({ cluster, subjects }) => {
     const counts = await countByNode(cluster, subjects, keysUpTo(90));
     assert.ok(Math.min(...counts) >= 15, String(counts));

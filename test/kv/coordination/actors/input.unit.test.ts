@@ -47,7 +47,7 @@ class Order extends Counter {
 class Box extends Actor {
   state: { inner: { value: unknown } } = { inner: { value: 'former' } };
 
-  /** The value is made here, because it may not be sendable. */
+  /** The value is created inside the actor, because it may not be sendable. */
   put(name: keyof typeof VALUES): void {
     this.state.inner.value = VALUES[name];
   }
@@ -121,7 +121,7 @@ test('a remote caller cannot reach the constructor, the helpers, the hook or the
     });
   }));
 
-test('what cannot be stored fails the call with the path of the field, and leaves the former state', () =>
+test('a value that cannot be stored fails the call with the path of the field, and leaves the previous state', () =>
   simulateActors(Box, { nodes: 1 }, async ({ cluster, on }) => {
     const box = on(cluster.nodes[0]);
     await assert.rejects(box.put('function'), invalidAt('state.inner.value[1]'));

@@ -54,7 +54,7 @@ export class Counter extends Actor {
 export interface Scene<A extends Actor> {
   readonly cluster: TestCluster;
   readonly subjects: Actors<A>;
-  /** A stub whose calls are made on the node. */
+  /** Returns a stub whose calls are made on the given node. */
   readonly on: (node: TestNode, key?: string, options?: ActorCallOptions) => ActorStub<A>;
   /** Activates the actor, and returns its owner followed by the other nodes. */
   readonly byRole: (key?: string) => Promise<[owner: TestNode, other: TestNode, third: TestNode]>;

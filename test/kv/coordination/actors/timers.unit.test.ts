@@ -26,7 +26,7 @@ async function restartAll(cluster: TestCluster, outageMs: number): Promise<void>
   await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
 }
 
-test('timers run on time and in order, and can be replaced and cancelled by name', () =>
+test('timers run on time and in order, and can be replaced and canceled by name', () =>
   simulateActors(Alarm, {}, async ({ cluster, on }) => {
     const stub = on(cluster.nodes[0]);
     const startMs = cluster.now.getTime();
@@ -55,7 +55,7 @@ test('a timer wakes a sleeping actor, also after its last owner has crashed', ()
     assert.deepEqual(labels(), ['first', 'second']);
   }));
 
-test('timers survive a restart of all nodes, and wake only the actors that have one', () => {
+test('timers survive a restart of all nodes, and only actors with a timer are woken', () => {
   class Waking extends Alarm {
     onActivate(): void {
       recordRun(`activate ${this.key}`, this.callId);
@@ -83,7 +83,7 @@ test('after an outage, overdue timers run at the rate of wakeupsPerSecond', () =
       assert.ok(runs.filter((run) => run.atMs >= atMs && run.atMs < atMs + 1000).length <= 12);
   }));
 
-test('slow timers that are due together let calls and a shutdown in between, and each runs once', () => {
+test('slow timers that are due together do not block calls or a shutdown, and each runs once', () => {
   class Slow extends Alarm {
     setAll(names: string[]): void {
       for (const name of names) this.after(name, 100, 'ringSlowly', name);

@@ -273,7 +273,7 @@ test('the OS process exits immediately after its node has stopped during a job',
   const program = startProgram(t, process.execPath, ['--input-type=module', '--eval', STOPS_DURING_JOB], epmd);
   const [, lastedMs] = await program.printed(/^lasted (.+)$/m, 60_000);
   // The 10 s grace period of an aborted job must not keep the event loop alive.
-  assert.ok(Number(lastedMs) < 5000, `it went on for ${lastedMs} ms`);
+  assert.ok(Number(lastedMs) < 5000, `the OS process kept running for ${lastedMs} ms`);
 });
 
 test('stop waits for the run in progress, and no further run starts', async () => {
@@ -333,7 +333,7 @@ test('a due tick runs within seconds after the clock was set or the machine slep
       const setAtMs = realEnv.now();
       await eventually(() => runs.length === count);
       const tookMs = realEnv.now() - setAtMs;
-      assert.ok(tookMs < 10_000, `it was run after ${tookMs} ms`);
+      assert.ok(tookMs < 10_000, `the tick ran after ${tookMs} ms`);
     }
     aheadMs = 0;
     await startOn([quorate], {}, undefined, hourMs);

@@ -33,7 +33,7 @@ test('a rolling restart at the worst moments loses no tick and runs none twice',
   });
 });
 
-test('a node that takes seconds to stop claims no tick meanwhile, so none is skipped', () =>
+test('a node that takes seconds to stop claims no tick during that time, so no tick is skipped', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const ticks: number[] = [];
     const node = cluster.node('n1');
@@ -69,7 +69,7 @@ test('a tick whose node is lost before the job starts runs on another node', () 
     assert.deepEqual(ran, [taken]);
   }));
 
-test('an outage costs no tick, whenever it begins', () =>
+test('an outage loses no tick, regardless of when it begins', () =>
   simulate({ nodes: 3, latencyMs: [2, 10], seed: 1, seeds: 4 }, async (cluster) => {
     const ticks: number[] = [];
     await cluster

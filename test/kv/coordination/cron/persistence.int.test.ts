@@ -1,4 +1,4 @@
-/** What a schedule's register keeps across restarts, and what happens when it is reset or damaged. */
+/** The register of a schedule across restarts, resets and corruption. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ScheduleRecord } from '../../../../kv/coordination/cron/record.ts';
@@ -104,7 +104,7 @@ test('a finished run that reappears after a forced reset does not block later ti
 const CORRUPTIONS: readonly ((record: ScheduleRecord) => unknown)[] = [
   () => 'hello',
   (record) => ({ ...record, running: [], due: 7 }),
-  (record) => ({ ...record, running: [{ runner: 'nobody' }] }),
+  (record) => ({ ...record, running: [{ runner: 'not a pid' }] }),
   (record) => ({ ...record, past: [null] }),
   (record) => ({ ...record, sinceMs: -1e18, decidedMs: -1e18 }),
   (record) => ({ ...record, plan: { ...record.plan, when: 0 } }),

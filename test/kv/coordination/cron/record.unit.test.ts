@@ -83,7 +83,7 @@ test('late ticks are missed, caught up by one run, or all run', () => {
   );
   assert.deepEqual(due(late('once', '0 * * * *')), [5 * 3_600_000]);
   assert.deepEqual(due(late('all', '0 * * * *')), hours(5));
-  // A tick that is on time makes up for the late ones.
+  // A tick that is on time replaces the late ticks.
   assert.deepEqual(due(late('once', '* * * * *')), [6 * 3_600_000 - 60_000]);
   // Ticks that are decided together do not overlap with each other.
   assert.deepEqual(due(decide(createRecord({ when: 15_000 }), 59_000)), [15_000, 30_000, 45_000]);
@@ -97,7 +97,7 @@ test('the ticks of an outage are not skipped because of an earlier tick that cou
   const taken = take(first, claimOf(1), 1010);
   assert.deepEqual(due(decide(first, 4500)), [1000, 2000, 3000, 4000]);
   assert.deepEqual(due(decide(taken, 4500)), [2000, 3000, 4000]);
-  // They are skipped if the job is running, or if there was no outage.
+  // The ticks are skipped if the job is running, or if there was no outage.
   assert.deepEqual(due(decide(begin(taken, claimOf(1), 1010), 4500)), []);
   assert.deepEqual(due(decide(first, 2010)), [1000]);
 });
@@ -155,7 +155,7 @@ function runRandomly(seed: number, plan: Partial<Plan>): void {
   const open = new Map<number, Claim>();
   const change = (step: (before: ScheduleRecord) => ScheduleRecord): void => {
     record = step(record);
-    if (random() < 0.2) assert.deepEqual(step(record), record, 'the second time changes nothing');
+    if (random() < 0.2) assert.deepEqual(step(record), record, 'a repeated change must have no effect');
   };
   for (let [nowMs, claim] = [0, 0]; claim < 200; claim++) {
     nowMs += random() * (random() < 0.02 ? 200_000 : 800);
@@ -178,9 +178,9 @@ function runRandomly(seed: number, plan: Partial<Plan>): void {
       );
     }
     assert.equal(record.running.length, open.size);
-    if (record.plan.overlap !== 'allow') assert.ok(open.size <= 1, 'one at a time');
+    if (record.plan.overlap !== 'allow') assert.ok(open.size <= 1, 'runs must not overlap');
   }
-  assert.ok(started.size > 20, 'ticks were run');
+  assert.ok(started.size > 20, 'too few ticks ran');
   if (record.plan.onDeath === 'report')
     for (const [id, times] of started) assert.ok(times <= 1, `${id} ran ${times} times`);
 }
@@ -234,7 +234,7 @@ test('a pause drops neither a tick that was missed before it nor a tick that sta
   assert.deepEqual(due(briefly(createRecord({ when: 100_000, missed: 'all' }), 190_000)), [100_000]);
 });
 
-test('a tick that was skipped for one run does not come back when a later one dies', () => {
+test('a tick that was skipped for one run does not become due again when a later run dies', () => {
   const first = begin(take(decide(createRecord(), 1000), claimOf(1), 1000), claimOf(1), 1000);
   const second = take(decide(end(decide(first, 2000), claimOf(1), 'done', null, 2500), 3000), claimOf(2), 3000);
   assert.deepEqual(due(end(second, claimOf(2), 'died', null, 3500)), []);
@@ -254,7 +254,7 @@ test('a run is marked as stuck once: at its next tick, but after at least 10 s a
   }
 });
 
-test('a date that has run does not run again when its plan returns after another one', () => {
+test('a date that has run does not run again when its plan is replaced and later restored', () => {
   const first = createRecord({ when: new Date(5000).toISOString(), missed: 'all' });
   const ran = end(advance(first, claimOf(1), 5000), claimOf(1), 'done', null, 5100);
   const other = applyPlan(ran, 'job', { ...PLAN, when: new Date(1000).toISOString() }, 6000, 0);

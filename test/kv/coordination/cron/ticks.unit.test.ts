@@ -1,4 +1,4 @@
-/** When schedules tick: the syntax of expressions, changes of the clock, and long gaps between two checks. */
+/** The times at which schedules tick: expression syntax, clock changes, and long gaps between two checks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findSyntaxError, newestTicks, tickAfter, type Timing } from '../../../../kv/coordination/cron/ticks.ts';

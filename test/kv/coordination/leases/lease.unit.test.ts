@@ -1,4 +1,4 @@
-/** The life of a node's lease, in simulated time. */
+/** The life cycle of a node's lease, in simulated time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEASE_PREFIX, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
@@ -70,7 +70,7 @@ test('holders do not overlap with a clock rate error of 1.5 %, but they do with 
   assert.ok((await marginWithDrift(0.05)) < 0);
 });
 
-test('a holder whose machine has slept past its deadline knows that before any timer or message', () =>
+test('a holder whose machine has slept past its deadline detects that before any timer or message', () =>
   withWorld({}, async (world) => {
     const holder = await world.hold(1, 'key');
     const waiter = world.request(2, 'key');
@@ -120,7 +120,7 @@ test('lock tokens continue above the old ones after a new bootstrap', () =>
     assert.ok(Number.isSafeInteger(after) && after > before);
   }));
 
-test('lock tokens continue above those that only the lost members knew after a force reset', () =>
+test('after a force reset, lock tokens continue above those that only the lost members knew', () =>
   withWorld({}, async (world) => {
     world.isolate(1);
     const before = await lateToken(world, 2);

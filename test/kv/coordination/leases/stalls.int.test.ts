@@ -1,4 +1,4 @@
-/** With the default lease, stalls of 2.5 s and floods of other operations cost no lock. Time is simulated. */
+/** With the default lease, locks survive stalls of 2.5 s and floods of other operations. Time is simulated. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosRegisters } from '../../../../kv/backends/paxos.ts';
@@ -52,7 +52,7 @@ const stallsOf = (holder: number): Record<string, Stall> => ({
 
 for (const [role, node] of Object.entries({ voter: 1, 'non-voting node': 4 })) {
   for (const [where, stall] of Object.entries(stallsOf(node))) {
-    test(`a ${role} keeps its lock through a stall of 2.5 s in ${where}, but not through one of 6 s`, async () => {
+    test(`a ${role} keeps its lock through a stall of 2.5 s in ${where}, but not through a stall of 6 s`, async () => {
       for (let seed = 1; seed <= times(3); seed++) {
         await withWorld({ nodes: 4, seed }, async (world) => {
           const holder = await world.hold(node, 'key');
@@ -102,7 +102,7 @@ test('renewals continue under a flood of lock requests', async () => {
   assert.ok(await survives(1500, (_, i) => withLock(i, () => undefined)));
 });
 
-test('renewals go ahead of the queued writes of their own bucket only because they are urgent', async (context) => {
+test('renewals overtake the queued writes of their own bucket only because they are urgent', async (context) => {
   assert.ok(await survives(6000, writeRegister));
 
   const change = Reflect.get(PaxosRegisters.prototype, 'change');

@@ -1,4 +1,7 @@
-/** How soon a lock passes on after its holder's node has ended, in simulated time and with the default lease. */
+/**
+ * How soon a lock is granted again after its holder's node has failed or stopped, in simulated time and with the
+ * default lease.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEASE_MS_DEFAULT as T, LEASE_PREFIX } from '../../../../kv/coordination/leases/lease.ts';
@@ -63,7 +66,7 @@ for (const [role, node] of Object.entries({ voter: 2, 'non-voting node': 4 })) {
     }));
 }
 
-test('a lock passes on at once when its function ends during a graceful stop', () =>
+test('a lock is granted again at once when its function ends during a graceful shutdown', () =>
   withWorld({}, async (world) => {
     const waiter = await contend(world, 2);
     const stopped = world.stop(world.site(1));
@@ -72,7 +75,7 @@ test('a lock passes on at once when its function ends during a graceful stop', (
     assert.equal(await world.countRegisters(2, LEASE_PREFIX), 1);
   }));
 
-test('a lock that a process holds passes on after a graceful stop, once the process has had its time to stop', () =>
+test('after a graceful shutdown, the lock of a process is granted again once the process has had time to stop', () =>
   withWorld({}, async (world) => {
     let endedAtMs = Infinity;
     world.quorate(1).node.spawn(async (self) => {

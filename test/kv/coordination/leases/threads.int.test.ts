@@ -43,10 +43,10 @@ test('withLock resolves normally after the main thread was blocked for longer th
   assert.deepEqual(await blockUnderLock(context, {}), ['unblocked', 'next holder']);
 });
 
-test('without a system thread, the same blocked main thread loses the lock', (context) =>
+test('without a system thread, a main thread that is blocked for longer than the lease loses its lock', (context) =>
   assert.rejects(blockUnderLock(context, { threads: 0 }), { code: 'lock_lost' }));
 
-test('a graceful stop does not pass on the lock of a holder whose thread is blocked', async (context) => {
+test('a graceful shutdown does not release the lock of a holder whose thread is blocked', async (context) => {
   const [n1, n2] = (await startNodes(context, { leaseMs: 4000 })) as [Quorate, Quorate];
   await new Promise((resolve) =>
     n1.node.spawn((self) =>

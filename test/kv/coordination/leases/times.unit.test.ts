@@ -1,4 +1,4 @@
-/** The times that follow from `leaseMs`, and the values that the option accepts. */
+/** The intervals that are derived from `leaseMs`, and the values that the option accepts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -31,7 +31,7 @@ test('the lease inequality fails for a larger rate error, a later deadline or a 
   assert.ok(!isSafe({ ...times, stopMs: times.stopMs + 50 }, RHO_MAX));
 });
 
-test('leaseMs is a whole number from 250, and 5,000 by default', async () => {
+test('leaseMs is an integer of at least 250, and 5,000 by default', async () => {
   assert.equal(readLeaseMs('test'), 5000);
   assert.equal(readLeaseMs('test', 250), 250);
   for (const leaseMs of [249, 0, -1, 1000.5, NaN, Infinity, '5000', null] as number[]) {

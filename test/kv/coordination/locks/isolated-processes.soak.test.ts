@@ -84,7 +84,7 @@ async function startPair(t: TestContext): Promise<{ member: Quorate; client: Quo
   return { member, client };
 }
 
-test('a node that shuts down passes on the lock of an idle isolated holder at once', async (t) => {
+test('a node that shuts down releases the lock of an idle isolated holder at once', async (t) => {
   const { member, client } = await startPair(t);
   await client.node.run((self) => startWork(t, self, 'idle'));
   await client.stop();
@@ -177,7 +177,7 @@ for (const [when, end] of Object.entries(ENDS))
     withNode(
       ({ node }) =>
         node.run(async (self) => {
-          // The end may then come before a process that was spawned on that thread has started.
+          // With delayed turns, the singleton may end before a process that was spawned on its thread has started.
           await self.spawn(RACING, 'delayTurns', [100], { thread: 3 });
           await self.spawn(module, 'useDeafTree', [self.pid], { thread: 2 });
           const top = (await self.receive()) as Pid;

@@ -33,7 +33,7 @@ test('a partitioned holder goes from held to doubtful to lost, and has time to s
     assert.ok(second.grantedMs - cutMs < 1.2 * leaseMs, `takeover after ${second.grantedMs - cutMs} ms`);
   }));
 
-test('a holder has its time to stop when the partition heals just after the loss', () =>
+test('a holder still has time to stop when the partition heals just after it has lost its lock', () =>
   simulate({ seeds: times(24), latencyMs: [20, 20] }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const first = await holding(n1, 'a');
@@ -157,7 +157,7 @@ test('the lock of a node that died during an outage is free as soon as the quoru
     });
   }));
 
-test('a process that has released its lock does not exit when a steal crosses the release', () =>
+test('a process that has released its lock does not exit when a steal races with the release', () =>
   simulate({ latencyMs: [2, 2] }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const outcomes = new Set<string>();

@@ -9,7 +9,7 @@ import { holding, request, TIMES, type Request } from '../../kit/lock-requests.t
 const { leaseMs, stopMs } = TIMES;
 const latencyMs = [1, 2] as const;
 
-/** The second request has not started, or it started after the first had its time to stop. */
+/** Returns true if the second request has not been granted, or was granted after the first holder had time to stop. */
 function isExclusive(first: Request, second: Request): boolean {
   return second.hold === null || second.grantedMs - first.lostMs >= stopMs;
 }

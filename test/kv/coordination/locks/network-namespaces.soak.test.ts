@@ -72,21 +72,21 @@ test("a killed holder is replaced when its lease expires, or sooner with takeove
   }),
 );
 
-test('a holder is partitioned in both directions', { skip }, (t) =>
+test('a holder that is partitioned in both directions stops first, and its late write is fenced', { skip }, (t) =>
   withHosts(async (programs, network) => {
     const late = await partitionHolder(t, programs, network.cut([1], [2, 3], 'both ways'));
     assert.ok(hasCode(late, 'fenced'), String(late));
   }),
 );
 
-test('the outgoing packets of a holder are dropped', { skip }, (t) =>
+test('a holder whose outgoing packets are dropped stops first, and its late write is fenced', { skip }, (t) =>
   withHosts(async (programs, network) => {
     const late = await partitionHolder(t, programs, network.cut([1], [2, 3], 'one way'));
     assert.ok(hasCode(late, 'fenced'), String(late));
   }),
 );
 
-test('the incoming packets of a holder are dropped', { skip }, (t) =>
+test('a holder whose incoming packets are dropped stops before the next holder starts', { skip }, (t) =>
   withHosts(async (programs, network) => {
     const late = await partitionHolder(t, programs, network.cut([2, 3], [1], 'one way'));
     // The write may have been applied while the lock was still held.

@@ -181,7 +181,10 @@ async function postAll(port: number): Promise<string[]> {
   }
 }
 
-/** The process awaits a plain promise meanwhile, so it cannot be told from its handlers by a pending receive. */
+/**
+ * Serves the requests of `postAll`. The calling process awaits a plain promise, so no pending receive distinguishes it
+ * from its handlers.
+ */
 async function serve(start: StartServer, handler: Handler): Promise<string[]> {
   const { port, close } = await start(() => handler().catch(({ code }: StoreError) => code));
   return postAll(port).finally(close);

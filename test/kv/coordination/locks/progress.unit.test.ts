@@ -15,7 +15,7 @@ test('a steady stream of requests does not keep a holder with an expired lease i
     cluster.crash(n1);
     await cluster.restart(n1);
     await cluster.advance(1000);
-    // After its restart, the node has never heard of the holder's lease.
+    // After its restart, the node knows nothing about the holder's lease.
     await cluster.stop(n2);
     await cluster.restart(n2);
     let grants = 0;
@@ -51,7 +51,7 @@ test('withLocks rejects at its timeout even if it cannot release the locks that 
     assert.ok(cluster.now.getTime() - startedMs < 600);
   }));
 
-test('a function of once that never settles is logged once', () =>
+test('a function passed to once() that never settles causes one warning', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const [n1] = cluster.nodes;
     const codes: string[] = [];

@@ -8,7 +8,7 @@ import { holding, request, sleep, TIMES } from '../../kit/lock-requests.ts';
 const aborted = ({ signal }: Hold): Promise<StoreError> =>
   new Promise((resolve) => signal.addEventListener('abort', () => resolve(signal.reason as StoreError)));
 
-test('a function is told to stop and may finish, also with another lock, before the next holder starts', () =>
+test('during a shutdown, a function is signaled and may finish, even with another lock, before the next holder starts', () =>
   simulate({}, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const events: string[] = [];

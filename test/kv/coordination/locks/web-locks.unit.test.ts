@@ -187,7 +187,7 @@ testBoth('query lists held and pending requests with their modes and clients', a
   await until(async () => (await here.query()).held.every(({ name }) => name !== 'query'));
 });
 
-test('a name is the same lock as that key, and the client id names the node and thread', async () => {
+test('a Web Lock name is the same lock as the equal key, and the client id names the node and thread', async () => {
   const [here, there] = managers['the cluster'] as [Locks, Locks];
   await (nodes[2] as Quorate).node.run(async () => {
     await using _hold = await Paxtor.lock('same');

@@ -231,9 +231,9 @@ test('a partitioned singleton exits before a standby starts it, and no superviso
 });
 
 test('a node without a quorum ends its singletons and starts none', async () => {
-  const name = Paxtor.name('cut off', Stubborn.childSpec('cut off'), { placement: 'local' });
+  const name = Paxtor.name('no quorum', Stubborn.childSpec('no quorum'), { placement: 'local' });
   await on(1, () => Paxtor.whereis(name));
-  const run = newest('cut off') as Run;
+  const run = newest('no quorum') as Run;
   assert.equal(run.pid.node, cluster.name(1));
   for (const other of cluster.nodes.slice(1)) await cluster.crash(other);
   await eventually(() => run.isOver);
@@ -241,5 +241,5 @@ test('a node without a quorum ends its singletons and starts none', async () => 
     on(1, () => GenServer.call(name, 'x' as never, { timeoutMs: 100 })),
     { code: 'timeout' },
   );
-  assert.equal(runs.get('cut off')?.length, 1);
+  assert.equal(runs.get('no quorum')?.length, 1);
 });

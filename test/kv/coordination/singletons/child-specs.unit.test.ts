@@ -49,7 +49,7 @@ const specs: Readonly<Record<string, SingletonSpec>> = {
 };
 
 for (const [what, spec] of Object.entries(specs)) {
-  test(`${what} is started once, and found again`, async () => {
+  test(`a singleton that is ${what} is started once and found again`, async () => {
     await node.node.run(async () => {
       const name = Paxtor.name(what, spec);
       const pid = await Paxtor.whereis(name);
@@ -76,7 +76,7 @@ test('two classes with the same name are refused, unless a development server ha
   });
 });
 
-test('any term is a key, and equal terms are the same', async () => {
+test('any term can be a key, and equal terms name the same singleton', async () => {
   const keys = [() => 7, () => atom('x'), () => new Uint8Array([1]), () => tuple(1, atom('a')), () => ({ a: [1] })];
   await node.node.run(async () => {
     const pids: Pid[] = [];

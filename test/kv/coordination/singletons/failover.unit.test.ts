@@ -1,4 +1,4 @@
-/** What callers, links and monitors see when the node of a singleton fails, or its start does. */
+/** What callers, links and monitors see when the node of a singleton fails, or when the singleton fails to start. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor, type SingletonSpec } from '../../../../kv/index.ts';

@@ -10,7 +10,7 @@ import { sleep, Where } from './kit.ts';
 
 const IDLE_MS = 600;
 
-/** It keeps sending messages to itself, which do not count as use. */
+/** A counter that keeps sending messages to itself. Those messages do not count as use. */
 class Sleeper extends GenServer<number, Call<'add', number>, 'add', 'tick'> {
   static terminations = 0;
 
@@ -53,7 +53,7 @@ test('an idle singleton stops, and the next call or cast starts a new instance',
     }
   }));
 
-test('calls and casts keep it running', () =>
+test('calls and casts keep a singleton with idleMs running', () =>
   simulate({}, ({ nodes: [n1] }) =>
     n1.run(async () => {
       for (let count = 2; count <= 12; count += 2) {
@@ -75,7 +75,7 @@ test('a call that arrives during terminate reaches the next instance', () =>
     }
   }));
 
-test('it waits for the call that started it, even if that takes longer than idleMs', () =>
+test('a singleton waits for the call that started it, even if the call takes longer than idleMs to arrive', () =>
   simulate({ latencyMs: [30, 40] }, async ({ nodes: [n1] }) => {
     const far = Paxtor.name('far', Where, { idleMs: 20, placement: () => 'n2@127.0.0.1' });
     await n1.run(() => Where.call(far, null));

@@ -1,4 +1,4 @@
-/** When a supervisor of a singleton is killed, none of its children runs beside the next instance. */
+/** When a supervisor of a singleton is killed, none of its children runs concurrently with the next instance. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
@@ -10,11 +10,11 @@ import { ThreeNodes } from '../../kit/three-nodes.ts';
 const { on } = new ThreeNodes();
 const ignore = (): void => undefined;
 
-/** Sends `here` when it runs and `told` for each exit signal, which it ignores. */
+/** A child that sends `running` when it starts, and `signaled` for each exit signal, which it ignores. */
 function stubborn(to: Pid, isEverStarted = true): ChildSpec {
   const run = async (self: Self): Promise<void> => {
     child = self.signal;
-    for (self.send(to, 'here'); ; self.send(to, 'told')) await self.receive();
+    for (self.send(to, 'running'); ; self.send(to, 'signaled')) await self.receive();
   };
   const start = (self: Self): Pid | Promise<Pid> => {
     const pid = self.spawnLink(run, { trapExit: true });
@@ -30,21 +30,21 @@ const inner = (to: Pid): ChildSpec => Supervisor.childSpec({ children: [stubborn
 const MOMENTS: Record<string, (self: Self, top: Pid) => Promise<unknown>> = {
   'while it starts a child': (self, top) => {
     DynamicSupervisor.startChild(top, stubborn(self.pid, false)).catch(ignore);
-    return hear(self, 'here');
+    return hear(self, 'running');
   },
   'while it ends a child': async (self, top) => {
     const pid = await DynamicSupervisor.startChild(top, stubborn(self.pid));
     DynamicSupervisor.terminateChild(top, pid as Pid).catch(ignore);
-    return hear(self, 'told');
+    return hear(self, 'signaled');
   },
   'while it shuts down': async (self, top) => {
     await DynamicSupervisor.startChild(top, stubborn(self.pid));
     Supervisor.stop(top).catch(ignore);
-    return hear(self, 'told');
+    return hear(self, 'signaled');
   },
   'after it has killed a supervisor': async (self, top) => {
     await DynamicSupervisor.terminateChild(top, (await DynamicSupervisor.startChild(top, inner(self.pid))) as Pid);
-    return hear(self, 'told');
+    return hear(self, 'signaled');
   },
 };
 
@@ -66,6 +66,6 @@ test('no child survives a start that has failed', () =>
     const children = [inner(self.pid), { id: 'fails', start: () => assert.fail('no luck') }];
     const spec = { id: 'top', start: () => Supervisor.startLink({ children }) };
     await assert.rejects(Paxtor.whereis(Paxtor.name('fails', spec, { placement: 'local' })), /no luck/);
-    await hear(self, 'here');
+    await hear(self, 'running');
     assert.equal(child.aborted, true);
   }));

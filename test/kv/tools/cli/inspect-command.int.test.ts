@@ -22,7 +22,7 @@ test('tree(), ps() and info(pid) answer in the REPL of a node', async (context) 
   assert.ok(text.includes(`pid: ${pid}`), text);
   assert.match(text, /registeredName: keeper,/);
   assert.match(text, /messages: \[ 'one', 'two' \]/);
-  await node.type('await info("nobody")', /BadArgumentError: .*nobody/);
+  await node.type('await info("missing")', /BadArgumentError: .*missing/);
   node.child.kill('SIGTERM');
   await node.ended;
 });

@@ -65,7 +65,7 @@ test('info(pid) returns the messages, the thread and the state of a server', asy
   const [child] = await node.run((self) => Supervisor.whichChildren('far_tree', { self }));
   const far = await looking.info(child?.pid as Pid);
   assert.deepEqual([far?.thread, far?.state, far?.initialCall], [1, 5, 'PlacedCounter']);
-  await assert.rejects(async () => looking.info('nobody'), { code: 'badarg' });
+  await assert.rejects(async () => looking.info('missing'), { code: 'badarg' });
 });
 
 test('ps() does not print the control characters in a process name', async () => {

@@ -87,7 +87,7 @@ test('asynchronous requests and calls through a name registry belong to the trac
     register: () => false,
     unregister: () => undefined,
   };
-  const name = { via: slow, name: 'somebody' };
+  const name = { via: slow, name: 'witness' };
   await inSpan('request', () =>
     node.run(async () => {
       for (const server of [witness, name]) {
