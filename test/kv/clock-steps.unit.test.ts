@@ -1,4 +1,7 @@
-/** The system's clock is set, or the machine has slept: timers know nothing of that. */
+/**
+ * Tests steps of the system clock, which happen when the clock is set or the machine sleeps. Timers do not see such
+ * steps.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosKV, Paxtor } from '../../kv/index.ts';
@@ -6,8 +9,8 @@ import { SlowWorld } from './kit/slow-world.ts';
 
 const HOUR_MS = 3_600_000;
 
-for (const [when, beforeMs] of Object.entries({ 'set ahead': 0, 'set right again': -2 * HOUR_MS }))
-  test(`a key ends when the clocks are ${when}, past its time, and a later one stays`, async (t) => {
+for (const [when, beforeMs] of Object.entries({ 'set ahead': 0, corrected: -2 * HOUR_MS }))
+  test(`a key expires when the clocks are ${when} past its expiry time, and a key with a later expiry stays`, async (t) => {
     const world = new SlowWorld(1, 1, 3, {});
     t.after(() => world.end());
     await world.slowDownTo(1);

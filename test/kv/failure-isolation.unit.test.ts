@@ -1,4 +1,4 @@
-/** The trouble of one holder, job or singleton costs no other anything. */
+/** Tests that a failure in one lock holder, job, singleton or callback does not affect the others. */
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
@@ -18,7 +18,7 @@ function cleanUpBadly({ signal }: { readonly signal: AbortSignal }): Promise<unk
   );
 }
 
-test('a listener of one hold does not cost the other locks of its thread', () =>
+test('a failing abort listener of one hold does not affect the other locks of its thread', () =>
   simulate({ seed: 1 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const over: string[] = [];
@@ -30,7 +30,7 @@ test('a listener of one hold does not cost the other locks of its thread', () =>
     assert.deepEqual(over, ['stolen']);
   }));
 
-test('a leadership that is lost leaves no listener at its process', () =>
+test('a lost leadership removes its listener from the signal of its process', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async (self) => {
       const before = getEventListeners(self.signal, 'abort').length;
@@ -42,11 +42,11 @@ test('a leadership that is lost leaves no listener at its process', () =>
 
 const FIRST_RUNS = {
   'has a listener that fails': cleanUpBadly,
-  'is left in a receive under a lock': () => withLock('db', () => currentSelf()?.receive(() => false)),
+  'is blocked in a receive while it holds a lock': () => withLock('db', () => currentSelf()?.receive(() => false)),
 };
 
 for (const [what, first] of Object.entries(FIRST_RUNS))
-  test(`a schedule goes on after a replaced run that ${what}`, () =>
+  test(`a schedule continues after a replaced run that ${what}`, () =>
     simulate({ seed: 1, nodes: 1 }, async (cluster) => {
       let [begun, done] = [0, 0];
       const next = (): Promise<number> => withLock('db', () => (done += 1));
@@ -59,7 +59,7 @@ for (const [what, first] of Object.entries(FIRST_RUNS))
 
 const failInTask = (): Promise<never> => Task.await(Task.async(() => assert.fail('in a task')));
 
-test('nodes are looked for again after a task of the lookup has failed, which is said once', () =>
+test('peer discovery continues after a task of the lookup fails, and logs the failure', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const seen: string[] = [];
     const find = (): Promise<never> => (seen.push('look'), failInTask());
@@ -72,7 +72,7 @@ test('nodes are looked for again after a task of the lookup has failed, which is
     assert.match(seen.join(), /^look,[^]*in a task[^]*,look,look$/);
   }));
 
-test('who calls the lookup ends with who keeps looking', () =>
+test('the lookup is no longer called after the discovery process is killed', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     let looks = 0;
     const find = async (): Promise<string[]> => ((looks += 1), []);
@@ -90,7 +90,7 @@ export class Placed extends GenServer {
   static readonly module: string = import.meta.url;
 }
 
-test('a use says that a task of the placement has failed', () =>
+test('Paxtor.whereis rejects with the error of a task that the placement function started', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     assert.rejects(
       n1.run(() => Paxtor.whereis(Paxtor.name('one', Placed, { placement: failInTask }))),
@@ -98,7 +98,7 @@ test('a use says that a task of the placement has failed', () =>
     ),
   ));
 
-test('an async change function is not run, and one that aborts itself is not told that nothing was done', () =>
+test('an async change function is refused, and a change function that aborts its own call gets an unknown outcome', () =>
   simulate({}, ({ nodes: [n1] }) =>
     n1.run(async () => {
       let calls = 0;
@@ -113,16 +113,16 @@ test('an async change function is not run, and one that aborts itself is not tol
     }),
   ));
 
-test('a change function runs as its caller, so that nothing it begins can end the proposer', () =>
+test('a change function runs as the calling process, so that nothing it starts can crash the proposer', () =>
   simulate({}, ({ nodes: [n1] }) =>
     n1.run(async (self) => assert.equal(await kv.update('key', () => currentSelf() === self), true)),
   ));
 
-test('scan refuses a time that it would not keep', () => {
+test('scan refuses timeoutMs, which it does not support', () => {
   assert.throws(() => PaxosKV.scan({ timeoutMs: 1 } as object), { code: 'invalid_value' });
 });
 
-test('what the node has registered for itself is no start of a singleton', () =>
+test('a module that the node registers internally cannot be started as a singleton', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     assert.equal(findStart(n1.quorate.node.scheduler, { module: 'erpc', exported: 'execute_call' }), null),
   ));

@@ -1,4 +1,7 @@
-/** Leaders, singletons, names, `once` and requests, when something ends or changes between two of their steps. */
+/**
+ * Tests leaders, singletons, names, `once` and cluster requests when a fault or a change occurs between two of their
+ * steps.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, once, Paxtor, StoreError } from '../../kv/index.ts';
@@ -16,7 +19,7 @@ class Plain extends GenServer<null> {
   }
 }
 
-/** What has become of it so far: `waits`, `done`, or the code of its error. */
+/** Tracks the state of a promise: `waits`, `done`, or the code of its error. */
 function follow(work: Promise<unknown>): { state: string } {
   const seen = { state: 'waits' };
   work.then(
@@ -26,7 +29,7 @@ function follow(work: Promise<unknown>): { state: string } {
   return seen;
 }
 
-test('once does not begin with a signal that has aborted', async () => {
+test('once never calls its function with a signal that has already aborted', async () => {
   for (let stopMs = 20; stopMs <= 60; stopMs += 10)
     await simulate(NEAR, async (cluster) => {
       const [n1, n2] = cluster.nodes;
@@ -38,7 +41,7 @@ test('once does not begin with a signal that has aborted', async () => {
     });
 });
 
-test('a campaign waits on through a cut, and can be aborted, up to its last moment', async () => {
+test('a campaign survives a partition and can be aborted at any point before it succeeds', async () => {
   for (let atMs = 5; atMs <= 45; atMs += 10)
     await simulate(NEAR, async (cluster) => {
       const [n1, n2] = cluster.nodes;
@@ -56,7 +59,7 @@ test('a campaign waits on through a cut, and can be aborted, up to its last mome
     });
 });
 
-test('without a quorum who resigns says no more, and who observes ends with his process or node', () =>
+test('without a quorum, resign cancels a pending proclaim, and an observer ends with its process or node', () =>
   simulate(NEAR, async (cluster) => {
     const [n1] = cluster.nodes;
     const leadership = await n1.run(() => leader.campaign('a', 1));
@@ -73,7 +76,7 @@ test('without a quorum who resigns says no more, and who observes ends with his 
     assert.equal(all.at(-1)?.state, 'done');
   }));
 
-test('values are stored as they were at the call', () =>
+test('compareAndSet and campaign store a value as it was at the time of the call', () =>
   simulate(NEAR, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const value = [1];
@@ -84,7 +87,7 @@ test('values are stored as they were at the call', () =>
     }),
   ));
 
-test('a placement that never answers costs one use, not the name', () =>
+test('a placement function that never resolves fails one call, and the singleton can still be started', () =>
   simulate(NEAR, async (cluster) => {
     const [n1] = cluster.nodes;
     const name = Paxtor.name('a', Plain, { timeoutMs: 1000, placement: () => new Promise(() => undefined) });
@@ -94,7 +97,7 @@ test('a placement that never answers costs one use, not the name', () =>
     await n1.run(() => Paxtor.whereis(Paxtor.name('a', Plain)));
   }));
 
-test('an eager singleton that nobody else stands by for is not ended by a move', () =>
+test('moving an eager singleton that has no other standby node leaves it running', () =>
   simulate(NEAR, async (cluster) => {
     const [n1] = cluster.nodes;
     const name = await n1.run(() => Paxtor.name('a', Plain, { eager: true }));
@@ -103,7 +106,7 @@ test('an eager singleton that nobody else stands by for is not ended by a move',
   }));
 
 for (const how of ['move', 'stop'])
-  test(`one that was used before all stood by leaves its node at once by a ${how}`, () =>
+  test(`a singleton that started before its standbys leaves its node promptly on ${how}`, () =>
     simulate(NEAR, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const name = Paxtor.name('a', Plain, { placement: 'local' });
@@ -118,7 +121,7 @@ for (const how of ['move', 'stop'])
       assert.ok(Number(cluster.now) - sinceMs < 2000);
     }));
 
-test('once waits on when the lock is lost before its work has begun', async () => {
+test('once keeps waiting if the lock is lost before its function has started', async () => {
   for (let cutMs = 25; cutMs <= 55; cutMs += 10)
     await simulate(NEAR, async (cluster) => {
       const [n1] = cluster.nodes;
@@ -132,7 +135,7 @@ test('once waits on when the lock is lost before its work has begun', async () =
     });
 });
 
-test('a write that may take effect is not said to be undone when its repetition is refused', () => {
+test('a write with an unknown outcome is not reported as not-applied when its retry fails', () => {
   const errors = [new StoreError('unknown', 'unknown', ''), new StoreError('timeout', 'not-applied', '')];
   return assert.rejects(
     retryWhileUnknown(() => Promise.reject(errors.shift() as Error)),
@@ -140,7 +143,7 @@ test('a write that may take effect is not said to be undone when its repetition 
   );
 });
 
-test('a resize is withdrawn by the signal of a process that ends', () =>
+test('a resize request is withdrawn when it was given the signal of a process that exits', () =>
   simulate(NEAR, async (cluster) => {
     const [n1] = cluster.nodes;
     cluster.cut(n1);
@@ -152,7 +155,7 @@ test('a resize is withdrawn by the signal of a process that ends', () =>
     assert.equal(await n1.run(() => Cluster.clusterSize()), 3);
   }));
 
-test('nodes are looked for again after a look that never ends', () =>
+test('peer discovery continues after a lookup that never settles', () =>
   simulate({ seed: 1, nodes: 1 }, async (cluster) => {
     const seen: string[] = [];
     const find = (): Promise<never> => new Promise(() => seen.push('look'));
@@ -165,7 +168,7 @@ test('nodes are looked for again after a look that never ends', () =>
     assert.match(seen.join(), /^look,.*no list of names.*,look$/);
   }));
 
-test('a start under a global name fails with what init threw, although the quorum has gone', () =>
+test('a start under a global name fails with the error from init, even if the quorum is lost meanwhile', () =>
   simulate(NEAR, async (cluster) => {
     class Failing extends Plain {
       override init(): never {
@@ -179,7 +182,7 @@ test('a start under a global name fails with what init threw, although the quoru
     );
   }));
 
-test('a key that the store cannot have is refused where the singleton is named', () => {
+test('Paxtor.childSpec refuses a singleton key that cannot be stored', () => {
   for (const key of ['x'.repeat(2 ** 20), Symbol('key')])
     assert.throws(() => Paxtor.childSpec(key, Plain), { code: 'invalid_value', message: /^Paxtor.childSpec/ });
 });

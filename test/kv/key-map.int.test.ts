@@ -1,4 +1,7 @@
-/** Keys that the engine does not hash, as they are too long, cost what short ones do. */
+/**
+ * V8 does not hash the contents of very long strings. These tests check that such keys still cause no collisions in the
+ * store.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Admission } from '../../kv/bucket/admission.ts';
@@ -11,7 +14,7 @@ import { HASHED_CHARACTERS_MAX } from '../../runtime/term/map-keys.ts';
 
 const longKey = (i: number): string => String(i).padStart(HASHED_CHARACTERS_MAX + 1, 'x');
 
-test('a KeyMap holds what a Map holds, in the same order', () => {
+test('a KeyMap has the same entries as a Map, in the same order', () => {
   const random = new Random(3);
   const [one, other] = [new KeyMap<number>(), new Map<string, number>()];
   for (let i = 0; i < 2000; i++) {
@@ -25,7 +28,7 @@ test('a KeyMap holds what a Map holds, in the same order', () => {
   assert.deepEqual([[...one], each, [...one.keys()]], [[...other], [...other], [...other.keys()]]);
 });
 
-test('no Map or Set of the store has many of them, whatever is done with them', async (t) => {
+test('no Map or Set in the store accumulates long keys', async (t) => {
   const counts = new WeakMap<object, number>();
   let most = 0;
   const note = (where: Pick<Set<unknown>, 'has' | 'size'>, key: unknown): void => {
@@ -61,11 +64,11 @@ test('no Map or Set of the store has many of them, whatever is done with them', 
     await cluster.advance(10_000);
     assert.equal((await n1.run(() => PaxosKV.keys())).length, keys.length);
   });
-  assert.ok(most <= 16, `${most} in one`);
-  assert.equal(new Set(keys).size, most, 'the control: such a one is seen');
+  assert.ok(most <= 16, `${most} long keys in one collection`);
+  assert.equal(new Set(keys).size, most, 'control: the instrumentation detects a Set of long keys');
 });
 
-test('few operations with long keys are under way at a time', () => {
+test('the proposer admits few operations with long keys at a time', () => {
   const admitted = (key: string): number => {
     const admission = new Admission(() => true);
     return Array.from({ length: 200 }, () => admission.enter(createPut(key, '', null), 0)).filter(Boolean).length;

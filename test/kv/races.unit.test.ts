@@ -1,4 +1,4 @@
-/** Two things that happen at nearly the same moment, which only simulated time brings about each time. */
+/** Tests races between two nearly simultaneous events, which only simulated time can reproduce reliably. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,7 +6,7 @@ import { once, PaxosKV, Paxtor } from '../../kv/index.ts';
 import { simulate } from '../../kv/tools/testing/index.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../supervisors/index.ts';
 
-test('once: work that ends while its node stops is not done again', () =>
+test('once does not repeat work that finishes while its node stops', () =>
   simulate({}, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     let runs = 0;
@@ -17,7 +17,7 @@ test('once: work that ends while its node stops is not done again', () =>
     assert.equal(await n2.run(migrate), 1);
   }));
 
-test('once: work whose result cannot be stored is done all the same, and its caller is told so', () =>
+test('once counts work as done even if its result cannot be stored, and reports that to the caller', () =>
   simulate({}, async ({ nodes: [n1, n2] }) => {
     const migrate = (): Promise<unknown> => once('migration', () => ({ close: () => undefined }));
     await assert.rejects(n1.run(migrate), { code: 'invalid_value', outcome: 'applied', message: /is done.*close/ });
@@ -52,7 +52,7 @@ class Visits extends GenServer<number, Call<'visit', number>> {
   }
 }
 
-test('a singleton that becomes idle while it is moved answers every call', () => {
+test('a singleton that reaches its idle timeout during a move answers every call', () => {
   const program = () => Paxtor.name('visits', Visits, { idleMs: 20 });
   return simulate({ program }, ({ nodes: [n1] }) =>
     n1.run(async () => {
@@ -66,7 +66,7 @@ test('a singleton that becomes idle while it is moved answers every call', () =>
   );
 });
 
-test('keys: more than are listed in time are not none', () =>
+test('keys rejects with timeout, instead of returning no keys, if the listing takes too long', () =>
   simulate({ latencyMs: [10, 10] }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await Promise.all(Array.from({ length: 5000 }, (_, key) => PaxosKV.put(key, 1)));

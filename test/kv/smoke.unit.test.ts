@@ -1,4 +1,4 @@
-/** The one test of `npm test` that runs a cluster as three OS processes, with real sockets and real files. */
+/** A smoke test that runs a cluster as three OS processes, with real sockets and real files, as part of `npm test`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { assertAnswer } from '../kit/answers.ts';

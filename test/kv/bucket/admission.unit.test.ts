@@ -1,3 +1,4 @@
+/** Tests how the proposer admits operations when the limit of operations in flight is reached. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Admission, IN_FLIGHT_MAX } from '../../../kv/bucket/admission.ts';

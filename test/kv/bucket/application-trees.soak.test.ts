@@ -1,4 +1,6 @@
-/** Buckets in a tree of the application, which is stopped before its node: what deploys with new names do to them. */
+/**
+ * Tests rolling deploys of buckets that run in the application's supervision tree, which stops before its node does.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, kv, PaxosKV } from '../../../kv/index.ts';
@@ -9,7 +11,7 @@ const JOBS = { bucket: 'jobs' } as const;
 const VOTERS = 3;
 const VALUE = 'x'.repeat(100_000);
 
-/** What programs do, on nodes by tsuccessor names. */
+/** The steps that an application performs on a node. Nodes are identified by name. */
 class Programs {
   log = '';
   readonly cluster: TestCluster;
@@ -35,7 +37,7 @@ class Programs {
 
   async assertKept(name: string): Promise<void> {
     const read = (): Promise<unknown> => kv.get(0, { ...JOBS, noQuorum: 'retry', timeoutMs: 120_000 });
-    assert.ok((await this.cluster.node(name).run(read)) === VALUE, `it is lost: ${this.log}`);
+    assert.ok((await this.cluster.node(name).run(read)) === VALUE, `the value was lost: ${this.log}`);
   }
 }
 
@@ -45,7 +47,7 @@ interface Deploy {
   readonly latencyMs?: readonly [number, number];
 }
 
-/** Members with values that take seconds to copy, and as many new nodes, which do not run yet. */
+/** Starts members whose values take seconds to copy, and prepares one stopped successor node for each member. */
 function withDeploy(
   { storage, ephemeral = storage === 'memory', latencyMs = [100, 120] }: Deploy,
   body: (programs: Programs, turns: readonly (readonly [old: string, successor: string])[]) => Promise<void>,
@@ -69,14 +71,17 @@ function withDeploy(
   });
 }
 
-/** Each begins with the old node of that turn running, and ends when an orchestrator would begin the next. */
+/**
+ * The ways to replace one node. Each starts while the old node runs, and ends when an orchestrator would move on to the
+ * next node.
+ */
 const ORDERS: Readonly<Record<string, (programs: Programs, old: string, successor: string) => Promise<unknown>>> = {
-  'the successor runs it first': async (programs, old, successor) => {
+  'the successor starts the bucket first': async (programs, old, successor) => {
     await programs.cluster.restart(successor);
     await programs.startTree(successor);
     await programs.stop(old);
   },
-  'the successor starts it when the old node is gone': async (programs, old, successor) => {
+  'the successor starts the bucket after the old node has stopped': async (programs, old, successor) => {
     await programs.cluster.restart(successor);
     await programs.stop(old);
     await programs.startTree(successor);
@@ -90,17 +95,17 @@ const ORDERS: Readonly<Record<string, (programs: Programs, old: string, successo
 
 for (const storage of ['memory', 'disk'] as const)
   for (const [order, turn] of Object.entries(ORDERS))
-    test(`it outlives a deploy, one node after the other: ${order}, ${storage}`, async () => {
+    test(`a bucket keeps its data through a rolling deploy in which ${order} (${storage})`, async () => {
       await withDeploy({ storage }, async (programs, turns) => {
         for (const [old, successor] of turns) await turn(programs, old, successor);
         await programs.assertKept('n4');
       });
     });
 
-// For a while no node runs the bucket, so an ephemeral one would lose its keys.
+// For a while no node runs the bucket, so an ephemeral bucket would lose its keys.
 for (const names of ['the same', 'new'] as const)
   for (const stops of ['its tree first', 'only the node'] as const)
-    test(`it outlives a deploy with ${names} names, where each stops ${stops} and starts the tree late`, () =>
+    test(`a bucket keeps its data through a deploy with ${names} names that stops ${stops} and starts the tree late`, () =>
       withDeploy({ storage: 'memory', ephemeral: false, latencyMs: [0.1, 5] }, async (programs, turns) => {
         const { cluster } = programs;
         for (const [old, successor] of turns) {

@@ -1,3 +1,4 @@
+/** Tests a bucket's supervision tree, the restart of its processes, and waiting for a bucket. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { localBucket } from '../../../kv/bucket/context.ts';
@@ -27,7 +28,7 @@ function processOf(quorate: Quorate, name: string): Pid {
   return pid;
 }
 
-/** Kills a registered process and waits for the one that takes its place. */
+/** Kills a registered process and waits until its replacement is registered. */
 async function killAndWait(quorate: Quorate, name: string): Promise<void> {
   const pid = processOf(quorate, name);
   await quorate.node.run((self) => self.exit(pid, Exit.kill));
@@ -41,7 +42,7 @@ async function startedThree(cluster: InsideCluster): Promise<[Quorate, Quorate, 
   return (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
 }
 
-test('a bucket is a supervisor with its name and three registered children', async () => {
+test('a bucket is a supervisor that is registered under the bucket name and has three registered children', async () => {
   await withInside(async (cluster) => {
     const [a] = await startedThree(cluster);
     const children = await a.node.run((self) => Supervisor.whichChildren(processOf(a, 'PaxosKV'), { self }));
@@ -51,7 +52,7 @@ test('a bucket is a supervisor with its name and three registered children', asy
   });
 });
 
-test('an acceptor process that is killed goes on with its table: it forgot nothing and is still a member', async () => {
+test('a killed acceptor restarts with its table intact and remains a member', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
@@ -60,7 +61,7 @@ test('an acceptor process that is killed goes on with its table: it forgot nothi
     await settled(a, b, c);
     assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 });
     await c.stop();
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 }, 'the two that were killed hold it');
+    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 }, 'the two restarted acceptors hold the value');
     assertAnswer(await PaxosKV.put('kept', 2), { ok: true, value: 1 });
   });
 });
@@ -72,7 +73,7 @@ test('an acceptor whose step threw stops voting, and recovers its table from dis
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor ?? assert.fail();
     const before = engine.core;
     const b1: Ballot = { epoch: before.epoch, round: before.clock + 1, proposer: 1 };
-    // a cell that is none: the step writes it into the table and throws when it looks inside
+    // The cell is invalid, so the step throws after it has written the cell to the table.
     const broken = { kind: 'accept', epoch: before.epoch, key: 'broken', ballot: b1, cell: undefined, next: null };
     assert.equal(engine.local(broken as unknown as RegisterRequest), null);
     assert.equal(engine.local({ kind: 'read', epoch: before.epoch, key: 'kept', ballot: b1 })?.kind, 'inactive');
@@ -84,7 +85,7 @@ test('an acceptor whose step threw stops voting, and recovers its table from dis
   });
 });
 
-test('a killed acceptor watches again what its keys are bound to', async () => {
+test('a restarted acceptor monitors the owners of its ephemeral keys again', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startedThree(cluster);
     const pid = a.node.spawn(async (self) => void (await self.receive()));
@@ -96,7 +97,7 @@ test('a killed acceptor watches again what its keys are bound to', async () => {
   });
 });
 
-test('a proposer process that is killed is replaced, and its successor agrees with what was decided', async () => {
+test('a killed proposer is restarted, and the new proposer sees the values that were chosen', async () => {
   await withInside(async (cluster) => {
     const [a] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
@@ -106,7 +107,7 @@ test('a proposer process that is killed is replaced, and its successor agrees wi
   });
 });
 
-test('a new proposer has the clock of its node: a key that is there is answered in its first attempt', async () => {
+test('a restarted proposer inherits the clock of its node, so a put of an existing key needs one attempt', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startedThree(cluster);
     for (let i = 0; i < 10; i++) await b.node.run(() => PaxosKV.put('there', i));
@@ -123,12 +124,12 @@ test('a new proposer has the clock of its node: a key that is there is answered 
   });
 });
 
-test('the cluster process is restarted: the buckets go on, and hear of changes again', async () => {
+test('buckets keep working and see membership changes after the cluster process restarts', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
     await killAndWait(a, '$cluster.Acceptor');
-    // the new one has not heard of the others yet
+    // The read retries because the new process has not yet received the status of the other nodes.
     assertAnswer(await PaxosKV.get('kept', { noQuorum: 'retry' }), { ok: true, value: 1 });
     await settled(a, b, c);
     await b.stop();
@@ -138,7 +139,7 @@ test('the cluster process is restarted: the buckets go on, and hear of changes a
   });
 });
 
-test('malformed messages and those of another version are dropped, said once, and end nobody', async () => {
+test('malformed messages and messages of another version are dropped, are logged once, and crash no process', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startedThree(cluster);
     const acceptor = processOf(a, 'PaxosKV.Acceptor');
@@ -163,7 +164,7 @@ test('malformed messages and those of another version are dropped, said once, an
   });
 });
 
-test('a bucket of its own has its own keys; stopped on all nodes and started again an ephemeral one is empty, the others are not touched', async () => {
+test('an ephemeral bucket has its own keys and is empty after a restart on all nodes, which affects no other bucket', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedThree(cluster);
     const start = (): Promise<Pid[]> =>
@@ -191,7 +192,7 @@ test('a bucket of its own has its own keys; stopped on all nodes and started aga
   });
 });
 
-test('waiting for no time says whether the bucket is up now, though its members need a moment to answer', async () => {
+test('waitForBucket with a timeout of 0 reports whether the bucket is available now, although replies take time', async () => {
   await withInside(async (cluster) => {
     const [, b, c] = await startedThree(cluster);
     await PaxosKV.waitForBucket();
@@ -201,7 +202,7 @@ test('waiting for no time says whether the bucket is up now, though its members 
   });
 });
 
-test('a bucket is named by a string or an atom, also by a word that objects know', async () => {
+test('a bucket name can be a string or an atom, including the name of an Object.prototype property', async () => {
   await withInside(async (cluster) => {
     const buckets = [nameAtom('Named'), '__proto__', 'constructor'];
     const [a, b] = await Promise.all([1, 2, 3].map((number) => cluster.start(number, { buckets })));
@@ -213,7 +214,7 @@ test('a bucket is named by a string or an atom, also by a word that objects know
   });
 });
 
-test('the supervisor of a bucket has another name if it is given, or none; its children always have those of the bucket', async () => {
+test('the name option renames or unregisters the supervisor of a bucket, but not its children', async () => {
   await withInside(async (cluster) => {
     const [a] = await startedThree(cluster);
     const startedAs = (options: Parameters<typeof Bucket.startLink>[0]): Promise<void> =>
@@ -249,7 +250,7 @@ test('a bucket whose supervisor is killed keeps its table and the configuration'
   });
 });
 
-test('bad bucket options are refused before anything starts', async () => {
+test('invalid bucket options are refused before anything starts', async () => {
   await withInside(async (cluster) => {
     await cluster.start(1);
     const refused = (options: Parameters<typeof Bucket.startLink>[0], code: string): Promise<void> =>
@@ -287,7 +288,7 @@ test('siblings after a PauseUntil start when its function has resolved', async (
   });
 });
 
-test('waitForBucket resolves when a quorum is there, and says what is awaited when the time is up', async () => {
+test('waitForBucket resolves once a quorum is reached, and names the missing nodes when it times out', async () => {
   await withInside(async (cluster) => {
     await cluster.start(1);
     await assert.rejects(
@@ -301,7 +302,7 @@ test('waitForBucket resolves when a quorum is there, and says what is awaited wh
   });
 });
 
-test('a put that retries without quorum is done when the quorum comes', async () => {
+test("a put with noQuorum: 'retry' completes once a quorum is reached", async () => {
   await withInside(async (cluster) => {
     await cluster.start(1);
     const put = PaxosKV.put('key', 1, { noQuorum: 'retry' });

@@ -1,4 +1,4 @@
-/** What befalls thousands of keys or locks at once keeps nobody from being heard meanwhile. */
+/** Tests that an event that affects thousands of keys or locks does not block other work on the node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -18,15 +18,16 @@ const HOUR_MS = 3_600_000;
 const putAll = (options: PutOptions): Promise<unknown> => Promise.all(KEYS.map((key) => PaxosKV.put(key, 0, options)));
 
 const MASSES: Readonly<Record<string, (owner: Self) => Promise<unknown>>> = {
-  'keys that end with a process': ({ pid }) => putAll({ pid }),
-  'keys that end with a key': ({ pid }) => PaxosKV.put('root', 0, { pid }).then(() => putAll({ key: 'root' })),
-  'keys that end at the same time': () => putAll({ until: Date.now() + 1000 }),
+  'keys that are bound to a process': ({ pid }) => putAll({ pid }),
+  'keys that are bound to a key': ({ pid }) => PaxosKV.put('root', 0, { pid }).then(() => putAll({ key: 'root' })),
+  'keys that expire at the same time': () => putAll({ until: Date.now() + 1000 }),
 };
 
 for (const [what, fill] of Object.entries(MASSES)) {
-  test(`${what} are seen to in many turns`, (t) =>
+  test(`the erasure of ${what} is spread over many event loop turns`, (t) =>
     withInside(async (cluster) => {
-      // each look at the clock takes its time, however fast the machine is; the time of day waits for the test
+      // Each reading of the monotonic clock advances it, so the result does not depend on the speed of the machine. The
+      // system time lags behind until the test lets the keys expire.
       let [spentMs, stepMs, lateMs] = [0, 0, HOUR_MS];
       const env: typeof realEnv = {
         ...realEnv,
@@ -53,7 +54,7 @@ for (const [what, fill] of Object.entries(MASSES)) {
         }
       };
       const looking = look();
-      // without one it would be among the long timers that are shortened above
+      // The default timeout would be one of the long timers that are shortened above.
       const options = { timeoutMs: 600_000 };
       const left = async (): Promise<number> => (await PaxosKV.keys(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
@@ -62,7 +63,7 @@ for (const [what, fill] of Object.entries(MASSES)) {
     }));
 }
 
-test('all holders of a thread are told together that the quorum is silent, and that it is back', (t) =>
+test('lock holders on one thread are notified in a few messages when the quorum is lost and when it returns', (t) =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     let holds: Hold[] = [];
@@ -80,10 +81,10 @@ test('all holders of a thread are told together that the quorum is silent, and t
     await cluster.until(() => holds.every(({ state }) => state === 'doubtful'));
     cluster.heal();
     await cluster.until(() => holds.every(({ state }) => state === 'held'));
-    assert.ok(mock.callCount() < 50, `${mock.callCount()} messages, beats included`);
+    assert.ok(mock.callCount() < 50, `${mock.callCount()} messages, including heartbeats`);
   }));
 
-test('a node that stops waits for a slow singleton, but not for one that never ends', () =>
+test('a stopping node waits for a slow singleton, but not for a singleton that never exits', () =>
   simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     let ended = 0;
     for (const timeoutMs of [15_000, Infinity]) {
@@ -102,9 +103,9 @@ test('a node that stops waits for a slow singleton, but not for one that never e
 
 for (const [who, name] of [
   ['a member', 'n2'],
-  ['a node without a seat', 'n4'],
+  ['a non-voting node', 'n4'],
 ] as const)
-  test(`many large values that ${who} reads at once all arrive`, () =>
+  test(`many concurrent reads of large values by ${who} all succeed`, () =>
     simulate({ nodes: 4, clusterSize: 3, latencyMs: [20, 20], storage: 'memory' }, (cluster) =>
       cluster.node(name).run(async () => {
         const keys = Array.from({ length: 60 }, (_, i) => i);

@@ -1,6 +1,6 @@
 /**
- * What is over leaves nothing behind: erased keys are forgotten by all members, and what dead proposers left half-done
- * is finished.
+ * Tests garbage collection: all members purge erased keys, and they finish the rounds that dead proposers left
+ * incomplete.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -21,7 +21,7 @@ const MINE = { bucket: 'Mine' };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 const QUICK = { collectAfterMs: 100, settleAfterMs: 300 };
 
-/** Three nodes with a bucket of their own whose sweep acts soon. */
+/** Starts three nodes with the bucket `Mine`, whose sweep has short delays. */
 async function startedMine(cluster: InsideCluster): Promise<Quorate[]> {
   const nodes = await cluster.startSettled(1, 2, 3);
   for (const node of nodes) await startMine(node);
@@ -50,7 +50,7 @@ function isEmpty(nodes: readonly Quorate[]): boolean {
   return nodes.every((node) => acceptorOf(node).keys.size === 0);
 }
 
-/** A member takes the fast value of a proposer that is never heard of again. */
+/** Makes a member accept a fast value from a proposer that sends nothing further. */
 function takeFast(quorate: Quorate, key: string, b: Ballot): void {
   const fast: Cell = {
     live: true,
@@ -66,10 +66,10 @@ function takeFast(quorate: Quorate, key: string, b: Ballot): void {
   assert.deepEqual(acceptorOf(quorate).keys.get(message.key)?.acceptedAt, b);
 }
 
-/** Of five thousand keys each. */
+/** Each round creates and erases five thousand keys. */
 const ROUNDS = isSoak ? 6 : 2;
 
-test('thousands of keys that came and went leave nothing on any member', async () => {
+test('thousands of erased keys leave no entry on any member', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a] = nodes as [Quorate];
@@ -92,7 +92,7 @@ test('thousands of keys that came and went leave nothing on any member', async (
   });
 });
 
-test('a forgotten key can be put again, and its token grew', async () => {
+test('a purged key can be put again and gets a higher version', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a, b] = nodes as [Quorate, Quorate];
@@ -109,7 +109,7 @@ test('a forgotten key can be put again, and its token grew', async () => {
   });
 });
 
-test('puts of new keys are never left in doubt by what is forgotten at the same time', async () => {
+test('a put of a new key never has an unknown outcome because other keys are being purged', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
     const deadline = performance.now() + 2000;
@@ -132,7 +132,7 @@ test('puts of new keys are never left in doubt by what is forgotten at the same 
   });
 });
 
-test('what is to be forgotten is held back for a tenth of a second at least', async () => {
+test('purge requests are delayed by at least 100 ms', async () => {
   const env = new VirtualEnv();
   const sent: number[] = [];
   const forgetting = new PurgeDelay(env, (messages) => {
@@ -157,10 +157,10 @@ test('what is to be forgotten is held back for a tenth of a second at least', as
   assert.equal(sent.length, 4);
 });
 
-test('keys that were only asked for leave nothing', async () => {
+test('reads of missing keys leave no entries', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
-    // a promise at one member makes each of the gets run a round of its own
+    // An acceptance on one member forces the get to run a round of its own.
     const { epoch: e, clock } = acceptorOf(nodes[0] as Quorate);
     for (let i = 0; i < 50; i++)
       takeFast(nodes[0] as Quorate, `asked${i}`, { epoch: e, round: clock + 1 + i, proposer: 1 });
@@ -172,7 +172,7 @@ test('keys that were only asked for leave nothing', async () => {
   });
 });
 
-test('what a dead proposer left half-done is finished: a value that all took is known, one that few took is gone', async () => {
+test('a fast value of a dead proposer is marked as chosen if all members accepted it, and is removed otherwise', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
     const { epoch: e, clock } = acceptorOf(nodes[0] as Quorate);
@@ -185,7 +185,7 @@ test('what a dead proposer left half-done is finished: a value that all took is 
   });
 });
 
-test('a member that is down blocks forgetting, but not erasing; when it is back all is forgotten', async () => {
+test('a member that is down blocks purging but not erasing, and the keys are purged when it returns', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a, b, c] = nodes as [Quorate, Quorate, Quorate];
@@ -211,7 +211,7 @@ test('a member that is down blocks forgetting, but not erasing; when it is back 
   });
 });
 
-test('while a member is down, an erasure whose proposer died before it told anybody becomes known all the same', async () => {
+test('a tombstone whose proposer died is marked as chosen even while a member is down', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a, b, c] = nodes as [Quorate, Quorate, Quorate];

@@ -1,4 +1,7 @@
-/** The sweep measures its turns in bytes, so a few large values count as much as many small ones. */
+/**
+ * Tests that the sweep measures its time slices in bytes, so that a few large values count as much as many small
+ * values.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Sweep } from '../../../kv/bucket/acceptor/sweep.ts';
@@ -14,7 +17,7 @@ import { configOf } from '../paxos/small-cluster.ts';
 const KEYS = 40;
 const config = configOf(3);
 
-/** With acceptances that are not known to be chosen. */
+/** Creates an acceptor whose acceptances are not known to be chosen. */
 function holding(valueBytes: number): Acceptor {
   const acceptor = createAcceptor(config.members[0] as Member, false);
   adopt(acceptor, config, 1);

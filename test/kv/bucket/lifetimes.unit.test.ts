@@ -1,10 +1,10 @@
-/** Registers that stand for somebody being there: they last as long as they are said to, and no longer. */
+/** Tests that registers with a lifetime last exactly as long as that lifetime. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 
-test('a compareAndSet of the same value renews its lifetime; who finds another owner leaves it', () =>
+test('compareAndSet with the same value renews the TTL, and a write that finds another owner does not', () =>
   simulate({}, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(async () => {
@@ -18,7 +18,7 @@ test('a compareAndSet of the same value renews its lifetime; who finds another o
     assert.deepEqual(await n1.run(() => PaxosKV.keys()), ['renewed']);
   }));
 
-test('on disk a key that a node has bound to itself outlives restarts of others, and not one of all', () =>
+test('with disk storage, a key that a node binds to itself survives restarts of other nodes, but not a full restart', () =>
   simulate({ storage: 'disk', seeds: 3 }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await n1.run(() => kv.set('here', 1, { node: n1.quorate.node.name }));

@@ -1,4 +1,4 @@
-/** Who is answered with a key that is none says so, and gets what he needs in another way. */
+/** Tests that a process that receives a malformed key logs the fault and recovers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { catchUp } from '../../../kv/bucket/acceptor/catch-up.ts';
@@ -19,7 +19,7 @@ const ALONE = { clusterSize: 1 };
 const KEY = canonicalKey('key', true);
 const NO_KEY = `${KEY}!`;
 
-test('a member catches up from the next one when a list is faulty', (t) =>
+test('a member catches up from another member if a key listing is malformed', (t) =>
   withInside(async (cluster) => {
     const { node } = await cluster.start(1, ALONE);
     const listed = { 'x@127.0.0.1': NO_KEY, 'y@127.0.0.1': KEY };
@@ -43,7 +43,7 @@ test('a member catches up from the next one when a list is faulty', (t) =>
     await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor cannot catch up from x@')));
   }));
 
-test('a watch that is fed wrongly has a gap, and goes on', () =>
+test('a watch that receives a malformed entry reports a gap and continues', () =>
   withInside(async (cluster) => {
     const { node } = await cluster.start(1, ALONE);
     await node.run(() => PaxosKV.waitForBucket('PaxosKV'));

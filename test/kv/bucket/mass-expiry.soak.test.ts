@@ -1,4 +1,7 @@
-/** Thousands of keys that end with the same process or node go without waiting on the heap, and each is erased once. */
+/**
+ * Tests the expiry of thousands of keys that are bound to one process or node. Few erasures may be queued at a time,
+ * and the members share the work.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
@@ -26,7 +29,7 @@ function erasesOf({ proposer }: BucketContext): number {
   return counts.reduce((sum, { kind, attempts }) => sum + (kind === 'erase' ? attempts : 0), 0);
 }
 
-test('the keys of a node that is killed are shared out between the others, and few wait at a time', () =>
+test('the remaining members share the erasure of the keys of a crashed node and queue few erasures at a time', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await setAll(n1, { node: await n3.run((self) => self.node) });
@@ -48,7 +51,7 @@ test('the keys of a node that is killed are shared out between the others, and f
     );
   }));
 
-test('one that gets another lifetime before its turn stays', () =>
+test('a key that gets a new lifetime before its erasure is not erased', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
@@ -61,7 +64,7 @@ test('one that gets another lifetime before its turn stays', () =>
     assert.deepEqual(await keysLeft(cluster), [1500]);
   }));
 
-test('they go although the acceptors are restarted on the way', () =>
+test('keys are erased even if the acceptors restart during a mass expiry', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
@@ -75,7 +78,7 @@ test('they go although the acceptors are restarted on the way', () =>
     assert.deepEqual(await keysLeft(cluster), []);
   }));
 
-test('what a single member has seen ends none of them', () =>
+test('keys are not erased if only one member has observed the end of their lifetime', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await setAll(n3, { pid: await n3.run((self) => self.spawn((own) => own.receive())) });
@@ -85,7 +88,7 @@ test('what a single member has seen ends none of them', () =>
     assert.equal((await n1.run(() => PaxosKV.keys())).length, KEYS.length);
   }));
 
-test('nor does it try for ever, until the members that it reaches are others', () =>
+test('a member stops retrying an erasure that lacks a majority, and resumes when the connected members change', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     await n3.run((self) => PaxosKV.put('key', 0, { pid: self.spawn((own) => own.receive()) }));
@@ -104,7 +107,7 @@ test('nor does it try for ever, until the members that it reaches are others', (
     assert.ok((await triesIn(10_000)) >= 3);
   }));
 
-test('chores that are not due yet hold none of them up', () =>
+test('garbage collection tasks that are not yet due do not delay a mass expiry', () =>
   simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));

@@ -1,4 +1,4 @@
-/** What a node keeps of work that is done, or that waits. */
+/** Tests how much memory a node retains for completed and pending work. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +39,7 @@ async function start(t: TestContext | null, more: QuorateOptions = {}): Promise<
   return quorate;
 }
 
-test('not what a worker thread has answered', async (t) => {
+test('a node does not retain the replies of a worker thread', async (t) => {
   const { node } = await start(t, { threads: 1 });
   for (let i = 0; i < 500; i++) await node.spawn(RACING, 'answer', [], { thread: 1 });
   const before = memoryKept().arrayBuffers;
@@ -48,14 +48,14 @@ test('not what a worker thread has answered', async (t) => {
   assert.ok(bytes < 1e6, `${bytes} bytes`);
 });
 
-test('not a node that has stopped, when one of another name has started', async (t) => {
+test('a stopped node can be garbage collected after a node with another name has started', async (t) => {
   const ref = await start(null).then((first) => first.stop().then(() => new WeakRef(first)));
   await start(t);
   heapKept();
   assert.ok(ref.deref() === undefined);
 });
 
-test('not the values of buckets that are gone, but for the last', async (t) => {
+test('a node does not retain the values of stopped buckets, except for the most recent bucket', async (t) => {
   const { node } = await start(t, { threads: 2 });
   const keptAfter = async (bucket: string): Promise<number> => {
     await node.run(async () => {
@@ -72,7 +72,7 @@ test('not the values of buckets that are gone, but for the last', async (t) => {
   assert.ok(bytes < 8e6, `${bytes} bytes`);
 });
 
-test('for a new schedule that is being paused nothing of all the others', async (t) => {
+test('pausing a new schedule retains no memory for the other schedules', async (t) => {
   await start(t);
   const names = Array.from({ length: 600 }, (_, i) => `tenant ${i}`);
   for (const name of names) cron(name, '@yearly', () => undefined);
@@ -83,7 +83,7 @@ test('for a new schedule that is being paused nothing of all the others', async 
   assert.ok(bytes < 10_000, `${bytes} bytes for each`);
 });
 
-test('only so much for its disk; a write that finds no room is made again', async (t) => {
+test('the buffer of pending disk writes is bounded, and a write that does not fit is retried', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-swamped-'));
   const { node } = await start(t, { dataDir, buckets: [{ bucket: 'PaxosKV' }] });
   t.after(() => rmSync(dataDir, { recursive: true }));
@@ -100,7 +100,7 @@ test('only so much for its disk; a write that finds no room is made again', asyn
   });
 });
 
-test('what was missed is fetched no quicker than the own disk takes it', async (t) => {
+test('a member fetches missed keys no faster than its disk can store them', async (t) => {
   const shared = localBucket((await start(t)).node.scheduler, 'PaxosKV') ?? assert.fail();
   const unsynced: (() => void)[] = [];
   const storage = { pendingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };

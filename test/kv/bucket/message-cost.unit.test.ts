@@ -1,4 +1,4 @@
-/** The bytes inside of the store's messages count into what a message may cost, as terms do. */
+/** Tests that the binary payloads of store messages are subject to the same cost limits as terms. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
@@ -11,23 +11,23 @@ import { assertKey } from '../../../kv/storage/storable.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { LogLimit } from '../../../runtime/node/log-limit.ts';
 
-test('a list with millions of elements is refused before it is built', () => {
+test('a list with millions of elements is refused before it is decoded', () => {
   assert.equal(readPart(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
   assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
   assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);
   assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).list.length, 0);
 });
 
-test('a member compiles no regular expression of a key', (t) => {
+test('a member does not compile the regular expressions in a key', (t) => {
   const keys = [/a/iu, new Set([/a/, /b/]), new RegExp('a'.repeat(5000))].map((key) => canonicalKey(key, true));
   const { mock } = t.mock.method(globalThis, 'RegExp');
   for (const key of keys) assertKey(key);
   assert.equal(mock.callCount(), 0);
   decodeKey(keys[0] as string);
-  assert.equal(mock.callCount(), 1, 'who reads it does');
+  assert.equal(mock.callCount(), 1, 'decoding the key compiles the expression');
 });
 
-test('what is quoted of a refused message is short, and so is all that names a cluster or a member', () => {
+test('errors quote little of a refused message, and overlong cluster and member ids are refused', () => {
   const long = 'x'.repeat(1 << 20);
   const isShort = ({ message }: Error): boolean => message.length < 1000;
   assert.throws(() => assertVersion(long), isShort);
@@ -40,7 +40,7 @@ test('what is quoted of a refused message is short, and so is all that names a c
   assert.deepEqual([limit.admits(`${long} 1`), limit.admits(`${long} 2`)], [true, false]);
 });
 
-test('a member can count on from the highest round that it takes, and from the highest first round', () => {
+test('the highest accepted round and the highest first round leave headroom for further rounds', () => {
   assert.ok(Number.isSafeInteger(ROUND_MAX + 2 ** 50));
   assert.ok(FIRST_ROUND_MAX + 2 ** 48 < ROUND_MAX);
 });

@@ -1,7 +1,4 @@
-/**
- * What operations cost between whole nodes: requests and replies as they arrive in the acceptors and proposers of three
- * of them.
- */
+/** Counts the requests and replies that each operation causes in the acceptors and proposers of three real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CASPaxos, PaxosKV, type Quorate } from '../../../kv/index.ts';
@@ -25,7 +22,7 @@ class Counts {
       const shared = localBucket(node.scheduler, 'PaxosKV');
       const { acceptor, proposer } = shared ?? {};
       assert.ok(acceptor instanceof AcceptorEngine && proposer instanceof ProposerEngine);
-      // a machine that stands still for a moment must not make a proposer give up waiting: that costs messages
+      // Long timeouts keep a brief pause of the machine from causing retries, which would add messages.
       Object.assign(proposer.core, { limits: { ...proposer.core.limits, ...PATIENT } });
       const onRequests = acceptor.onRequests.bind(acceptor);
       acceptor.onRequests = (batch: RequestBatch) => {
@@ -47,7 +44,10 @@ class Counts {
     this.replies = 0;
   }
 
-  /** One after the other, so that every batch has one request that is answered; hints may come with it or later. */
+  /**
+   * Runs the operations sequentially, so that each batch contains exactly one request that needs a reply. Hints may
+   * arrive in the same batch or later.
+   */
   async expect(run: (i: number) => Promise<unknown>, requests: Record<string, number>): Promise<void> {
     this.reset();
     for (let i = 0; i < COUNT; i++) await run(i);
@@ -56,7 +56,7 @@ class Counts {
       (sum, [kind, n]) => (kind === 'chosen' || kind === 'forget' ? sum : sum + n),
       0,
     );
-    // an operation is answered before the last member is
+    // An operation completes before the last member has replied.
     await eventually(
       () => this.replies >= replies && Object.entries(expected).every(([kind, n]) => (this.requests[kind] ?? 0) >= n),
       () => JSON.stringify(this.requests),
@@ -66,7 +66,7 @@ class Counts {
   }
 }
 
-test('operations between nodes take the messages that the protocol says', async () => {
+test('each operation sends the number of messages that the protocol specifies', async () => {
   await withInside(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     const [a, b] = nodes as [Quorate, Quorate];

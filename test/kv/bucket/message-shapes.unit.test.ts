@@ -1,3 +1,4 @@
+/** Tests the wire format of requests and replies, and the rejection of malformed messages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -87,17 +88,17 @@ const replies: RegisterReply[] = [
   { kind: 'inactive', ...answer },
 ];
 
-/** A copy: a member that spoils it must not spoil others. */
+/** Returns a copy of the written bytes, so that corrupting one message does not affect the others. */
 function bytesOf(write: (writer: TermWriter) => void): Uint8Array {
   return new Uint8Array(fieldsOf(write));
 }
 
-/** As it arrives on another node. */
+/** Returns the term as another node would receive it. */
 function travel(term: unknown): unknown {
   return decodeTerm(encodeTerm(term));
 }
 
-test('requests arrive as they were sent, many in one message', () => {
+test('a batch of requests survives encoding and decoding', () => {
   const bytes = bytesOf((writer) => requests.forEach((request) => pushRequest(writer, request)));
   const batch = readRequestTerm(travel(requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes)));
   assert.ok(batch !== null && batch.from.equals(pid));
@@ -107,7 +108,7 @@ test('requests arrive as they were sent, many in one message', () => {
   for (const [i, request] of requests.entries()) assert.deepEqual(arrived[i], request);
 });
 
-test('replies arrive as they were sent', () => {
+test('a batch of replies survives encoding and decoding', () => {
   const bytes = bytesOf((writer) => replies.forEach((reply) => pushReply(writer, reply)));
   const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)));
   assert.ok(batch);
@@ -116,12 +117,12 @@ test('replies arrive as they were sent', () => {
   assert.deepEqual(arrived, replies);
 });
 
-test('a member that took the fast cell answers with two numbers', () => {
+test('the reply to an accepted fast cell takes two bytes', () => {
   const bytes = bytesOf((writer) => pushReply(writer, { kind: 'taken', ...answer }));
   assert.equal(bytes.length, 2);
 });
 
-test('votes for rounds that are over are left out, what a reply says about epochs is not', () => {
+test('votes for finished rounds are dropped, but replies about epochs are kept', () => {
   const late: RegisterReply = { kind: 'accepted', ...answer, ballot: { ...b, round: 50 } };
   const bytes = bytesOf((writer) => [...replies, late].forEach((reply) => pushReply(writer, reply)));
   const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)));
@@ -138,7 +139,7 @@ test('votes for rounds that are over are left out, what a reply says about epoch
   );
 });
 
-/** A message of one request or reply, and how it is read. */
+/** A message with one request or reply, and the function that decodes it. */
 interface Message {
   readonly name: string;
   readonly term: unknown;
@@ -174,8 +175,8 @@ function requestMessage(request: RegisterRequest): Message {
 const messages = [...requests.map(requestMessage), ...replies.map(replyMessage)];
 
 /**
- * Every copy of a term in which one part of it is something else, missing or too much, with its place. Lists of things
- * may be shorter.
+ * Yields every copy of `term` in which one part is replaced, truncated or extended, together with the path of that
+ * part. Lists of objects are not truncated, because a shorter list is valid.
  */
 function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]> {
   if (term instanceof Uint8Array) {
@@ -192,7 +193,7 @@ function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]
   };
   for (const [i, [name, part]] of parts.entries()) {
     const at = `${path}/${name}`;
-    yield [rebuild(i, nameAtom('spoilt')), at];
+    yield [rebuild(i, nameAtom('corrupted')), at];
     if (typeof part === 'number') yield [rebuild(i, -1.5), `${at} below zero`];
     for (const [inner, place] of spoilt(part, at)) yield [rebuild(i, inner), place];
   }
@@ -201,7 +202,7 @@ function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]
   else if (!isTuple(term as unknown) && !isListOfThings) yield [term.slice(0, -1), `${path} cut`];
 }
 
-test('nothing malformed comes through: every part of every message spoilt, cut or added', () => {
+test('a message is rejected if any part of it is corrupted, truncated or extended', () => {
   let refused = 0;
   for (const { name, term, read } of messages) {
     assert.notEqual(read(term), null, name);
@@ -212,14 +213,14 @@ test('nothing malformed comes through: every part of every message spoilt, cut o
       } catch (error) {
         assert.ok(hasCode(error, 'bad_frame'), String(error));
       }
-      assert.equal(came, null, `${name} came through although ${path} was spoilt`);
+      assert.equal(came, null, `${name} was accepted although ${path} was corrupted`);
       refused += 1;
     }
   }
   assert.ok(refused > 500, String(refused));
 });
 
-/** One message for each place in which a round can stand. */
+/** Returns one message for each field that can contain a round. */
 function messagesWith(round: number): Message[] {
   const high: Ballot = { epoch: 3, round, proposer: P };
   const readLate = (term: unknown): unknown => readOneReply(term, new Map([[round, { ballot: high }]]));
@@ -241,13 +242,13 @@ function messagesWith(round: number): Message[] {
   ];
 }
 
-test('a round above the maximum is malformed wherever it stands', () => {
+test('a round above the maximum is rejected in every field', () => {
   for (const { name, term, read } of messagesWith(ROUND_MAX)) assert.notEqual(read(term), null, name);
   for (const { name, term, read } of messagesWith(ROUND_MAX + 1))
     assert.throws(() => read(term), { code: 'bad_frame' }, name);
 });
 
-test('another version is refused, other messages are not batches', () => {
+test('a message of another version is refused, and unrelated messages are not read as batches', () => {
   const isBad = (error: unknown): boolean => hasCode(error, 'bad_frame') && String(error).includes('version 1');
   for (const { term, read } of messages) {
     const fields = (term as readonly unknown[]).slice(1);
@@ -257,7 +258,7 @@ test('another version is refused, other messages are not batches', () => {
   assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array())), null);
 });
 
-test('a cell in a reply is judged as one in a request', () => {
+test('a cell in a reply is validated like a cell in a request', () => {
   const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
   for (const kind of ['promise', 'state'] as const) {
     const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });

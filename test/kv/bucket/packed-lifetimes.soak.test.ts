@@ -1,4 +1,6 @@
-/** Keys with lifetimes lie packed like any others, and end like those that do not. */
+/**
+ * Tests that keys with lifetimes are packed in the key table like other keys, and still expire while they are packed.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BoundKeys } from '../../../kv/bucket/acceptor/bound-keys.ts';
@@ -17,14 +19,14 @@ async function putAll(cluster: TestCluster, optionsOf: (key: number) => PutOptio
 }
 
 const MEANWHILE: Readonly<Record<string, (cluster: TestCluster) => Promise<unknown>>> = {
-  nothing: () => Promise.resolve(),
-  'the end of the acceptor': ({ nodes }) =>
+  'no interruption': () => Promise.resolve(),
+  'a restart of the acceptor': ({ nodes }) =>
     nodes[0].run((self) => self.exit(self.whereis('PaxosKV.Acceptor') as Pid, Exit.kill)),
   'a restart from the disk': (cluster) => (cluster.crash('n1'), cluster.restart('n1')),
 };
 
 for (const [what, happen] of Object.entries(MEANWHILE)) {
-  test(`keys that sleep end with their process, key, time and node, after ${what}`, () =>
+  test(`packed keys expire with their process, parent key, TTL and node after ${what}`, () =>
     simulate(ONE_SEAT, async (cluster) => {
       const [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
       const pid = await n2.run((self) => self.spawn((own) => own.receive()));
@@ -44,7 +46,7 @@ for (const [what, happen] of Object.entries(MEANWHILE)) {
     }));
 }
 
-test('times that are far off are kept to the tenth of a second, also when one was put off', () =>
+test('distant expiry times are accurate to 100 ms, even if one of them was extended', () =>
   simulate({ nodes: 1, clusterSize: 1, storage: 'memory' }, async (cluster) => {
     const n1 = cluster.node('n1');
     const firstMs = cluster.now.getTime() + 1_500_000;
@@ -66,20 +68,20 @@ async function restartInTurn(cluster: TestCluster): Promise<number> {
   return (await cluster.node('n1').run(() => PaxosKV.keys())).length;
 }
 
-test('a member that merges does not take a key that has not come yet for gone', () =>
+test('a member in a state transfer does not treat a parent key that has not arrived yet as deleted', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     await cluster.node('n1').run(async () => {
       await Promise.all(
         KEYS.slice(0, 500).map((key) => PaxosKV.put(key, 0).then(() => PaxosKV.put([key], 0, { key }))),
       );
-      await kv.set('raises the floor', 0);
-      await kv.delete('raises the floor');
+      await kv.set('raises the low-water mark', 0);
+      await kv.delete('raises the low-water mark');
     });
     await cluster.advance(20_000);
     assert.equal(await restartInTurn(cluster), 1000);
   }));
 
-test('a key that another node has bound to a node goes also when no member has seen that go', () =>
+test('a key that is bound to another node is erased even if no member saw that node stop', () =>
   simulate({ storage: 'disk' }, async (cluster) => {
     const n1 = cluster.node('n1');
     const other = await cluster.node('n2').run((self) => self.node);
@@ -92,7 +94,7 @@ test('a key that another node has bound to a node goes also when no member has s
     assert.deepEqual(await n1.run(() => PaxosKV.keys()), []);
   }));
 
-test('any number of keys that end together are kept with their lifetimes', () => {
+test('BoundKeys stores any number of keys together with their lifetimes', () => {
   const keys = new BoundKeys();
   const count = 200_000;
   for (let round = 0; round < count; round++) keys.add(String(round), { epoch: 1, round, proposer: 2 ** 52 });
@@ -104,7 +106,7 @@ test('any number of keys that end together are kept with their lifetimes', () =>
   assert.ok(keys.isEmpty);
 });
 
-test('a key ends with another whose end a member has missed, while the third is down', () =>
+test('a child key is erased even if one member missed the deletion of its parent and another member is down', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const n2 = cluster.node('n2');
     const children = KEYS.slice(0, 8);

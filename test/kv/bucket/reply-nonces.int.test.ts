@@ -1,4 +1,4 @@
-/** A reply counts only if it carries the nonce that the member was given. */
+/** Tests that a reply counts only if it carries the nonce that the member was given. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AcceptorEngine } from '../../../kv/bucket/acceptor/acceptor-engine.ts';

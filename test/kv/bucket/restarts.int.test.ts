@@ -1,6 +1,6 @@
 /**
- * A bucket's processes are killed under load, and buckets come and go on single nodes: nothing that was answered is
- * lost.
+ * Tests that no acknowledged write is lost when a bucket's processes are killed under load, or when the bucket stops
+ * and starts on individual nodes.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,10 +15,10 @@ import { eventually, settled, withInside, type InsideCluster } from '../kit/clus
 
 const MINE = { bucket: 'Mine' };
 const ROLES = ['Acceptor', 'Proposer', 'Learner'] as const;
-/** Fewer than what ends the bucket's supervisor, which is what it is for. */
+/** The number of kills per node. It stays below the restart limit of the bucket's supervisor. */
 const KILLS = 4;
 
-/** Puts on each node, several at a time, until it is told to end; every answer is kept. */
+/** Runs concurrent puts on every node until `end` is called, and records every result. */
 class Load {
   readonly answered: Map<string, unknown> = new Map();
   readonly errors: unknown[] = [];
@@ -86,7 +86,7 @@ async function startedThree(cluster: InsideCluster): Promise<[Quorate, Quorate, 
 }
 
 for (const role of ROLES) {
-  test(`the ${role.toLowerCase()} killed again and again under load: every answer is kept, every error is typed, nothing hangs`, async () => {
+  test(`killing the ${role.toLowerCase()} repeatedly under load loses no acknowledged write and causes only expected errors`, async () => {
     await withInside(async (cluster) => {
       const nodes = await startedThree(cluster);
       const load = new Load(nodes);
@@ -150,7 +150,7 @@ test('a bucket answers once a quorum of nodes runs it, and a node that starts it
   });
 });
 
-test('a bucket stopped on one node and started again there under load loses nothing when another node stops it', async () => {
+test('a bucket that restarts on one node under load loses nothing when another node then stops it', async () => {
   await withInside(async (cluster) => {
     const nodes = await startedThree(cluster);
     const [a, b, c] = nodes;

@@ -1,3 +1,4 @@
+/** Tests the rate limit on the log lines of the store's processes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CLUSTER } from '../../../kv/common/cast.ts';
@@ -6,7 +7,7 @@ import { atom, tuple } from '../../../runtime/index.ts';
 import { GenServer } from '../../../supervisors/index.ts';
 import { eventually, withInside } from '../kit/cluster-inside.ts';
 
-test('a flood of what cannot be read gets fifty lines, and a minute later the log speaks again', () =>
+test('a flood of malformed messages logs at most 50 lines, and logging resumes after a minute', () =>
   withInside(async (cluster) => {
     let laterMs = 0;
     const env = { ...realEnv, now: () => realEnv.now() + laterMs };

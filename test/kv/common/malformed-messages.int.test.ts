@@ -26,11 +26,11 @@ import { eventually, withInside, type InsideCluster } from '../kit/cluster-insid
 import { paxosKvOf } from '../kit/bound.ts';
 
 const a = nameAtom;
-/** More than any supervisor forgives. */
+/** This exceeds the restart limit of every supervisor. */
 const TIMES = 8;
 const OF_THE_RUNTIME: readonly unknown[] = ['rex', 'net_kernel'];
 
-/** The processes of the store on a node, by what they are called. */
+/** Returns the store's processes on a node, by registered name or initial call. */
 function storeProcesses({ node }: Quorate): Map<string, ProcessState> {
   const found = new Map<string, ProcessState>();
   for (const process of node.scheduler.processes()) {
@@ -48,7 +48,7 @@ async function startAlone(cluster: InsideCluster): Promise<Quorate> {
   return quorate;
 }
 
-/** Messages that no correct process sends. */
+/** Returns messages that no correct process sends. */
 function wrongTerms(self: Self, to: ProcessState): unknown[] {
   const from = tuple(self.pid, self.makeRef());
   const requests = [
@@ -93,7 +93,7 @@ async function assertWhole(
   before: Map<string, ProcessState>,
 ): Promise<void> {
   const server = before.get('$cluster.Acceptor')?.pid as Pid;
-  // after everything that was sent, as it comes by the same connection
+  // This call uses the same connection, so it arrives after the malformed messages.
   const status = await stranger.run((self) => GenServer.call(server, { kind: 'status' }, { self, timeoutMs: 30_000 }));
   assert.equal((status as { hasQuorum: boolean }).hasQuorum, true);
   const ended = [...before].filter(([, process]) => !process.alive).map(([name]) => name);
@@ -103,7 +103,7 @@ async function assertWhole(
   assert.equal((await quorate.node.run(() => PaxosKV.put('more', 2))).ok, true);
 }
 
-test('malformed messages from another node end no registered process of the store', async (t) => {
+test('malformed messages from another node crash no registered process of the store', async (t) => {
   await withInside(async (cluster) => {
     const quorate = await startAlone(cluster);
     const stranger = await cluster.stranger('stranger@127.0.0.1');
@@ -117,7 +117,7 @@ test('malformed messages from another node end no registered process of the stor
       await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor refused')));
       assert.ok(
         cluster.log.filter((line) => line.includes('PaxosKV.Acceptor refused')).length < 6,
-        'log of what is refused',
+        'refused messages are logged only a few times',
       );
     } finally {
       await stranger.stop();
@@ -125,7 +125,7 @@ test('malformed messages from another node end no registered process of the stor
   });
 });
 
-test('no wrong field of a membership or transfer message ends a process or fails the disk', (t) =>
+test('a corrupted field in a membership or transfer message neither crashes a process nor fails the disk', (t) =>
   withInside(async (cluster) => {
     const quorate = await startAlone(cluster);
     const peer = await cluster.stranger('peer@127.0.0.1');
@@ -148,14 +148,14 @@ test('no wrong field of a membership or transfer message ends a process or fails
     assert.deepEqual(cluster.logged.all('disk_failed', { peer: quorate.node.name }), []);
   }));
 
-/** Every atom that the store's sources name, so that a new kind of message is covered without a change here. */
+/** Returns every atom that the store's sources name, so that a new kind of message is covered automatically. */
 function messageTags(): Atom[] {
   const sources = readRepositoryTexts('kv').map(({ text }) => text);
   const names = Array.from(sources.join().matchAll(/nameAtom\('([^']+)'\)/g), ([, name = '']) => name);
   return [...new Set(names)].map((name) => a(name));
 }
 
-test('known tags with malformed fields end no process of a store on disk and on its own thread', async (t) => {
+test('known tags with malformed fields crash no process of a store that uses a disk and its own thread', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-malformed-'));
   const options = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;
   const quorate = await startQuorate({ ...options, name: 'n1@127.0.0.1', clusterSize: 1, storage: 'disk', dataDir });
@@ -192,7 +192,7 @@ test('known tags with malformed fields end no process of a store on disk and on 
   );
 });
 
-test('calls and casts of an unknown shape are refused from this node too, and calls are answered', async () => {
+test('local calls and casts of an unknown shape are refused, and the calls get an error reply', async () => {
   await withInside(async (cluster) => {
     const quorate = await startAlone(cluster);
     const names = [...storeProcesses(quorate)].filter(([, { server }]) => server?.kind === 'server');
@@ -211,7 +211,7 @@ test('calls and casts of an unknown shape are refused from this node too, and ca
   });
 });
 
-test('no peer that does not read holds back a process of the store', () =>
+test('the processes of the store send asynchronously, so a peer that does not read cannot block them', () =>
   withInside(async (cluster) => {
     const all = [...storeProcesses(await startAlone(cluster))];
     assert.deepEqual(
@@ -220,7 +220,7 @@ test('no peer that does not read holds back a process of the store', () =>
     );
   }));
 
-test('a size that no cluster can have is refused where it arrives', (t) =>
+test('an invalid cluster size from a peer is refused by the receiving node', (t) =>
   withInside(async (cluster) => {
     await startAlone(cluster);
     const peer = await cluster.stranger('peer@127.0.0.1');

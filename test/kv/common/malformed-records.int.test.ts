@@ -1,4 +1,7 @@
-/** Every node may write where the store's own parts keep their records: that costs the record, and ends nothing. */
+/**
+ * Any node can overwrite the store's internal records. These tests check that a malformed record or reply crashes
+ * nothing.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LOCK_BUCKET } from '../../../kv/coordination/service/messages.ts';
@@ -36,7 +39,7 @@ test('a lock and an election treat a malformed queue as empty', () =>
     });
   }));
 
-test('members whose cluster processes were started again know their client', () =>
+test('a member rediscovers a non-voting node after its cluster process restarts', () =>
   withInside(async (cluster) => {
     const member = await cluster.start(1, ALONE);
     await member.ready();
@@ -53,7 +56,7 @@ test('members whose cluster processes were started again know their client', () 
     await eventually(hasClient);
   }));
 
-test('a malformed index of versions is named in the error', () =>
+test('the error for a malformed Versions index names the index key', () =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
@@ -64,7 +67,7 @@ test('a malformed index of versions is named in the error', () =>
     });
   }));
 
-test('a peer that says a singleton is at a name is not believed', (t) =>
+test('a reply that locates a singleton at a name instead of a pid is ignored', (t) =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
@@ -96,7 +99,7 @@ test('a peer that says a singleton is at a name is not believed', (t) =>
     assert.ok(asked > 0);
   }));
 
-test('nothing is kept of schedules that were stopped', (t) =>
+test('a stopped schedule can be garbage collected', (t) =>
   withInside(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();

@@ -1,10 +1,10 @@
-/** Work in turns, on a clock that moves by a millisecond with each step. */
+/** Tests `TimeSlicer` with a clock that advances by one millisecond per work item. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TimeSlicer } from '../../../kv/common/time-slicing.ts';
 import { realEnv } from '../../../runtime/env.ts';
 
-test('long work is cut into turns, others get theirs between, and nothing goes on after the end', () => {
+test('long work is split into slices that interleave with other work, and stops when the signal aborts', () => {
   const [due, over] = [[] as (() => void)[], new AbortController()];
   let done = '';
   const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };
@@ -18,7 +18,7 @@ test('long work is cut into turns, others get theirs between, and nothing goes o
   assert.deepEqual([done, due], ['abcd|12|ef|', []]);
 });
 
-test('a sweep is left out while the one before waits for its turn, and not afterwards', () => {
+test('a sweep is skipped only while the previous sweep is still queued', () => {
   const due: (() => void)[] = [];
   let done = '';
   const env = { ...realEnv, now: () => done.length, yieldTurn: (work: () => void) => void due.push(work) };

@@ -1,4 +1,4 @@
-/** What the processes of the store keep for those who wait for an answer has a bound. */
+/** Tests the bounds on what the store's processes retain for callers that wait for a reply. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../../kv/index.ts';
@@ -25,14 +25,14 @@ const resize = (clusterSize: number): object => ({
   timeoutMs: 60_000,
 });
 
-test('a large request of a peer to the cluster is refused', () =>
+test('an oversized cluster request from a peer is refused', () =>
   withPeer(async (self, { node }) => {
     const server = tuple(CLUSTER, node.scheduler.nodeName);
     assert.equal(await GenServer.call(server, resize(1), { self }), null);
     assert.deepEqual(await GenServer.call(server, { ...resize(1), token: 'x'.repeat(10_000) }, { self }), REFUSED);
   }));
 
-test('a peer has a thousand requests open at most, and the limit does not apply to the node itself', () =>
+test('a peer can have at most 1,000 pending requests, and the limit does not apply to the node itself', () =>
   withPeer(async (self, { node }) => {
     const server = tuple(CLUSTER, node.scheduler.nodeName);
     const request = { kind: 'replaceMember', leaving: node.name, joining: 'absent@inside' };
@@ -45,7 +45,7 @@ test('a peer has a thousand requests open at most, and the limit does not apply 
     );
   }));
 
-test('only some look at all processes at once', () =>
+test('the number of concurrent dashboard queries that scan all processes is limited', () =>
   withPeer(async (self, { node }) => {
     const server = tuple(OBSERVER, node.scheduler.nodeName);
     const questions = Array.from({ length: 100 }, (_, i) => ({ kind: 'process', id: `0.${i}` }));
@@ -56,7 +56,7 @@ test('only some look at all processes at once', () =>
     assert.notEqual(await GenServer.call(server, { kind: 'trees' }, { self }), null);
   }));
 
-test('a lifetime beyond all dates is refused', () =>
+test('an expiry time outside the range of Date is refused', () =>
   withPeer(async (_self, { node }) => {
     const put = await node.run(() => PaxosKV.put('key', 1, { until: 1e16 }));
     assert.equal(put.ok || put.error, 'invalid_value');

@@ -1,4 +1,4 @@
-/** Processes that run in their own threads. */
+/** Process functions that tests spawn on worker threads. Several of them block their thread. */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
@@ -6,7 +6,7 @@ import type { Pid, Self } from '../../../runtime/index.ts';
 import { GenServer, Supervisor, type ChildSpec } from '../../../supervisors/index.ts';
 import { holdFor } from '../../fixtures/racing.ts';
 
-/** Holds a lock and blocks its thread, so it cannot learn of a loss. */
+/** Acquires a lock and then blocks its thread, so it cannot notice that the lock is lost. */
 export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<void> {
   const { token } = await Paxtor.lock(key, { self });
   self.send(owner, token);
@@ -17,7 +17,7 @@ export async function holdAndLoop(self: Self, key: string, owner: Pid): Promise<
 
 const WRITE_FOR_3_S = `for (const end = Date.now() + 3000; Date.now() < end;) fs.appendFileSync(process.argv[1], '.');`;
 
-/** The file grows for as long as the process is busy. */
+/** Appends to `file` while it holds the lock. The file grows for as long as the process is busy. */
 export async function workUnderLock(
   self: Self,
   how: 'lock' | 'withLock' | 'native' | 'idle',
@@ -37,7 +37,7 @@ export async function workUnderLock(
   work();
 }
 
-/** Traps exits, and never reads them. */
+/** Traps exits and never receives them. */
 async function stayDeaf(self: Self): Promise<void> {
   self.trapExit(true);
   await self.receive(() => false);
@@ -51,7 +51,7 @@ export async function useAndEnd(_self: Self, key: string): Promise<void> {
   await withLock(key, () => PaxosKV.put(key, 'done'));
 }
 
-/** Its last action is a cast to a name that must be looked up first. */
+/** Uses a singleton, and then exits directly after a cast to a global name that must be looked up first. */
 export async function useNamesAndEnd(self: Self): Promise<void> {
   await Paxtor.whereis(Paxtor.name('one', waitsForEver));
   GenServer.cast({ global: 'listener' }, 'last', { self });
@@ -59,7 +59,7 @@ export async function useNamesAndEnd(self: Self): Promise<void> {
 
 export const waitsForEver = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false));
 
-/** Its child `deaf` ignores the exit of the supervisor. */
+/** A supervisor whose child `deaf` ignores the supervisor's exit signal. */
 export class DeafTree extends Supervisor {
   static readonly module: string = import.meta.url;
   override init(): { children: ChildSpec[] } {
@@ -71,7 +71,7 @@ export async function useDeafTree(self: Self, owner: Pid): Promise<void> {
   self.send(owner, await Paxtor.whereis(Paxtor.name('tree', DeafTree.childSpec(undefined, { thread: 3 }))));
 }
 
-/** Its thread blocks directly after it has reported the exit. */
+/** Exits after one message, and blocks its thread directly after the exit has been reported. */
 export async function endAndLoop(self: Self): Promise<void> {
   await self.receive();
   setImmediate(() => setImmediate(() => holdFor(self, Infinity)));

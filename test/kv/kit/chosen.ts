@@ -1,4 +1,4 @@
-/** What a member holds for a key with a value, for tests in which only the key matters. */
+/** An acceptor's entry for a chosen value, for tests in which only the key matters. */
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, Entry } from '../../../kv/paxos/messages.ts';
 

@@ -13,10 +13,10 @@ import { until } from '../../kit/wait.ts';
 
 export { until as eventually };
 
-/** For tests of graceful stops on the real clock: a busy machine must not cost a node its lease. */
+/** Options for tests of graceful shutdown in real time. The long lease keeps a busy machine from expiring it. */
 export const PATIENT: Pick<QuorateOptions, 'leaseMs'> = { leaseMs: 6000 };
 
-/** The cable of one node. */
+/** Wraps the transport of one node so that a test can disconnect the node from the network. */
 class Plug {
   readonly #transport: Transport;
   readonly #connections: Set<Connection> = new Set();
@@ -54,7 +54,7 @@ class Plug {
 export class InsideCluster {
   readonly #network: MemoryNetwork = new MemoryNetwork({ env: realEnv });
   readonly #plugs: Map<string, Plug> = new Map();
-  /** By path. They outlive the nodes, as disks do. */
+  /** The simulated directories by path. They outlive the nodes, as real disks do. */
   readonly #disks: Map<string, FaultyDisk> = new Map();
   readonly #nodes: Map<number, Quorate> = new Map();
   /** Resolves when all starts so far have finished. */
@@ -86,13 +86,13 @@ export class InsideCluster {
     );
     const quorate = await starting;
     this.#nodes.set(number, quorate);
-    // The first node must become the default node of the thread, which its own `env` prevents.
+    // The first node must become the default node of the thread. A node with a custom `env` does not do so by itself.
     await earlier;
     if (options.env === undefined) offerDefaultScheduler(quorate.node.scheduler);
     return quorate;
   }
 
-  /** Starts nodes and waits until nothing is awaited. */
+  /** Starts the nodes and waits until each has a quorum and reports no condition. */
   startSettled(...numbers: number[]): Promise<Quorate[]> {
     return this.startSettledWith({}, ...numbers);
   }
@@ -103,13 +103,13 @@ export class InsideCluster {
     return nodes;
   }
 
-  /** A node that has the cookie, and no part in the cluster. */
+  /** Starts a plain node that has the cookie but is not part of the cluster. */
   stranger(name: string): Promise<LocalNode> {
     const options = { cookie: 'inside', threads: 0, transport: this.#network.transport(), logger: false } as const;
     return LocalNode.start({ name, ...options });
   }
 
-  /** Ends a node as a kill of its program would: nothing is said to the others, and nothing is given up. */
+  /** Stops a node as SIGKILL would: it notifies no other node and releases nothing. */
   async crash(quorate: Quorate): Promise<void> {
     const directory = `/${quorate.node.name.split('@')[0]}`;
     for (const path of [directory, `${directory}/buckets`]) this.disk(path).endLife();
@@ -117,7 +117,7 @@ export class InsideCluster {
     await quorate.node.stop();
   }
 
-  /** Cuts a node off from all others, which go on, until `plugIn`. */
+  /** Partitions a node from all other nodes until `plugIn` is called. */
   pull(name: string): void {
     this.#plugOf(name).pull();
   }
@@ -132,14 +132,14 @@ export class InsideCluster {
     return plug;
   }
 
-  /** The simulated directory at a path such as `/n1` or `/n1/buckets`. */
+  /** Returns the simulated directory at a path such as `/n1` or `/n1/buckets`. */
   disk(path: string): FaultyDisk {
     const disk = this.#disks.get(path) ?? new FaultyDisk(new Random(1));
     this.#disks.set(path, disk);
     return disk;
   }
 
-  /** The next start of that node finds an empty data directory. */
+  /** Deletes the node's data directory, so that its next start finds an empty directory. */
   loseDirectory(number: number): void {
     for (const path of [`/n${number}`, `/n${number}/buckets`]) this.#disks.delete(path);
   }

@@ -1,5 +1,6 @@
 /**
- * A cluster of node programs on loopback, with a folder and an EPMD port of its own; everything is gone after `end`.
+ * A cluster of OS processes on loopback, with its own temporary directory and EPMD port. `end` kills the processes and
+ * removes the directory.
  */
 import { fork, type ChildProcess } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -15,7 +16,7 @@ const PROGRAM = testProgram('kv/kit/node-program.js');
 
 export interface ProgramFile {
   readonly program?: URL | string;
-  /** What runs it instead of this Node, and that one's arguments before the program. */
+  /** The executable to use instead of the current Node.js binary. `execArgv` is passed before the script. */
   readonly execPath?: string;
   readonly execArgv?: readonly string[];
 }
@@ -25,7 +26,7 @@ export class NodeProgram<Op extends string = Command['op']> {
   readonly #waiting: Map<number, (answer: Answer) => void> = new Map();
   readonly ended: Promise<void>;
   stderr = '';
-  /** Its exit code, or the signal that ended it; null while it runs. */
+  /** The exit code, or the signal that ended the OS process. Null while it runs. */
   exit: number | string | null = null;
   #commands = 0;
 
@@ -44,7 +45,7 @@ export class NodeProgram<Op extends string = Command['op']> {
       this.#child.on('exit', (code, signal) => {
         this.exit = code ?? signal;
         for (const [id, settle] of this.#waiting)
-          settle({ id, error: { code: 'ended', message: `the program ended: ${this.stderr}` } });
+          settle({ id, error: { code: 'ended', message: `The node's OS process exited: ${this.stderr}` } });
         this.#waiting.clear();
         resolve();
       });
@@ -62,7 +63,7 @@ export class NodeProgram<Op extends string = Command['op']> {
   ask(op: Op, ...args: unknown[]): Promise<unknown> {
     this.#commands += 1;
     const id = this.#commands;
-    if (!this.#child.connected) return Promise.reject(new Error(`the program ended: ${this.stderr}`));
+    if (!this.#child.connected) return Promise.reject(new Error(`The node's OS process exited: ${this.stderr}`));
     const answer = this.#answer(id);
     this.#child.send({ id, op, args });
     return answer;
@@ -115,7 +116,7 @@ export class ClusterProgram {
     this.#options = options;
   }
 
-  /** `within`: the folder in which the cluster's is made. */
+  /** Creates the cluster's temporary directory inside the directory `within`. */
   static async create(
     options: object = {},
     file: ProgramFile = {},

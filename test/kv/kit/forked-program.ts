@@ -1,4 +1,4 @@
-/** A worker of `node:cluster`: tells the port of its page, or why it did not start. */
+/** A `node:cluster` worker that reports the port of its dashboard, or the error code if it fails to start. */
 import cluster from 'node:cluster';
 import { startQuorate } from '../../../kv/index.ts';
 

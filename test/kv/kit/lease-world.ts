@@ -37,7 +37,7 @@ export interface Claim {
 
 const TIMEOUT_MS = 600_000;
 
-/** Nodes are numbered from 1. */
+/** A simulated cluster whose nodes are numbered from 1. */
 export class LeaseWorld extends SimulatedWorld {
   readonly logged: LogRecorder = new LogRecorder();
   readonly #optionsOf: LeaseWorldOptions['optionsOf'];

@@ -1,7 +1,10 @@
-/** Many keys at once, in a node's program: `prefix0`, `prefix1` and so on, each with its number as value. */
+/**
+ * Writes and checks many keys concurrently. The keys are `prefix0`, `prefix1` and so on, and each has its number as its
+ * value.
+ */
 import { PaxosKV } from '../../../kv/index.ts';
 
-/** Calls `each` with all numbers below `count`, so many at a time. */
+/** Calls `each` for every number below `count`, with `outstanding` calls in flight. */
 async function spread(count: number, outstanding: number, each: (i: number) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
@@ -17,7 +20,7 @@ export async function putMany(prefix: string, count: number, outstanding: number
   });
 }
 
-/** How many of them have another value now, or none; and one of these. */
+/** Returns the number of keys that are missing or have a different value, and one example. */
 export async function findMissing(
   prefix: string,
   count: number,

@@ -49,7 +49,7 @@ function startTree(): Promise<Pid> {
   });
 }
 
-/** Calls this many singletons. Those that do not run yet start on this node. */
+/** Calls `count` singletons. A singleton that is not running yet starts on this node. */
 async function addToMany(count: number): Promise<void> {
   let next = 0;
   const callRest = async (): Promise<void> => {

@@ -1,6 +1,6 @@
 /**
- * A node of a cluster as a program of its own, for tests: started by `child_process.fork` with its options as JSON, it
- * does what it is told over IPC and answers each command.
+ * A cluster node in its own OS process. A test forks it with the options as JSON, and sends it commands over IPC. It
+ * replies to every command.
  */
 import { closeSync, openSync } from 'node:fs';
 import { access, open } from 'node:fs/promises';
@@ -101,7 +101,7 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
       return PaxosKV.put(key, value, { pid });
     }
     case 'bindThread': {
-      // A process that takes its thread along when it is told to end.
+      // This process crashes its thread when it receives a message.
       const owner = quorate.node.spawn((self) => self.receive(() => false));
       const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
       const pid = await quorate.node.spawn(placed, 'takeDownThread', [owner, 'uncaught'], args[1] as object);
@@ -170,7 +170,7 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
 const buckets: Map<string, Pid> = new Map();
 const opened: number[] = [];
 
-/** Until the process may not open another file. */
+/** Opens files until the OS process runs out of file descriptors. */
 function openAll(): number {
   for (;;) {
     try {
@@ -203,7 +203,7 @@ function holdLock(key: unknown): Promise<AbortSignal> {
 let isTold = false;
 let putting: Promise<string[]> = Promise.resolve([]);
 
-/** Puts one key after the other, and resolves with those that were acknowledged. */
+/** Puts keys sequentially until it is stopped, and resolves with the keys that were acknowledged. */
 async function putAll(prefix: string): Promise<string[]> {
   const acknowledged: string[] = [];
   for (let i = 0; !isTold; i++) {
@@ -214,7 +214,7 @@ async function putAll(prefix: string): Promise<string[]> {
   return acknowledged;
 }
 
-/** Puts `count` new keys with that many outstanding. */
+/** Puts `count` new keys with `outstanding` puts in flight, and measures the throughput and CPU time. */
 async function load(
   prefix: string,
   count: number,

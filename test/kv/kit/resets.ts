@@ -1,4 +1,4 @@
-/** Force resets of a simulated cluster. */
+/** Helpers that force-reset a simulated cluster. */
 import { Cluster } from '../../../kv/index.ts';
 import type { TestCluster, TestNode } from '../../../kv/tools/testing/index.ts';
 

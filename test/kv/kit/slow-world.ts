@@ -1,4 +1,4 @@
-/** Whole nodes, simulated, whose disks take their time. */
+/** A simulated cluster of complete nodes with slow disks. */
 import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import { SimulatedWorld } from '../../../kv/tools/testing/world.ts';
 import { Exit } from '../../../runtime/index.ts';
@@ -28,7 +28,7 @@ export class SlowWorld extends SimulatedWorld {
     return this.#options;
   }
 
-  /** All start with quick disks. A save of the boot record is two syncs. */
+  /** Starts all nodes at the initial disk speed, and then changes the time of a save to about `saveMs`. */
   async slowDownTo(saveMs: number): Promise<void> {
     for (const site of this.sites) this.start(site);
     await this.untilReady(60_000);
@@ -42,7 +42,7 @@ export class SlowWorld extends SimulatedWorld {
     return watched;
   }
 
-  /** Lets time run until all that were started are ready, and gives how long that took; Infinity: too long. */
+  /** Advances time until all started nodes are ready. Returns the elapsed time, or Infinity after `withinMs`. */
   async untilReady(withinMs: number): Promise<number> {
     for (const beganMs = this.nowMs; this.nowMs < beganMs + withinMs;) {
       await this.run(this.nowMs + 100);

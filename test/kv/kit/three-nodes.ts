@@ -1,4 +1,4 @@
-/** Three nodes in one thread, for all tests of a file. */
+/** Three nodes in one thread that all tests of a file share. */
 import { after, before } from 'node:test';
 import { unregisterLocalBucket, registerLocalBucket, localBucket } from '../../../kv/bucket/context.ts';
 import type { Quorate, QuorateOptions } from '../../../kv/index.ts';
@@ -15,16 +15,20 @@ export class ThreeNodes extends InsideCluster {
     after(() => this.end());
   }
 
-  /** In a process of node 1, 2 or 3 that traps exits. */
+  /** Runs `fn` in a process on node 1, 2 or 3. The process traps exits. */
   readonly on = <T>(number: number, fn: (self: Self) => Promise<T>): Promise<T> =>
     (this.nodes[number - 1] as Quorate).node.run(fn, { trapExit: true });
 
-  /** Runs `fn`; `elsewhere`: as on a thread that does not run the bucket, the way by a plain call is hidden. */
+  /**
+   * Runs `fn`. With `elsewhere`, the local buckets are hidden meanwhile, so operations use messages as they do on a
+   * thread that does not run the bucket.
+   */
   readonly going = async <T>(way: 'here' | 'elsewhere', fn: () => Promise<T>): Promise<T> => {
     if (way === 'here') return fn();
     const hidden = this.nodes.flatMap(({ node: { scheduler } }) => {
       const bucket = localBucket(scheduler, 'PaxosKV');
-      return bucket === undefined ? [] : [[scheduler, bucket] as const]; // its proposer was killed just now
+      // The bucket is missing if its proposer was just killed.
+      return bucket === undefined ? [] : [[scheduler, bucket] as const];
     });
     for (const bucket of hidden) unregisterLocalBucket(...bucket);
     try {

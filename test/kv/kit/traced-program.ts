@@ -1,7 +1,8 @@
 /**
- * A node with two worker threads, as a program of its own: `node --import tracing-program.js traced-program.js NAME
- * COOKIE EPMD_PORT`. Its server `front` is on thread 1 and asks another one, on thread 2, which tells `ledger` of all
- * other nodes.
+ * A node with two worker threads in its own OS process. The server `front` on thread 1 calls a server on thread 2,
+ * which casts to `ledger` on all other nodes.
+ *
+ * Usage: `node --import tracing-program.js traced-program.js NAME COOKIE EPMD_PORT`
  */
 import { isMainThread } from 'node:worker_threads';
 import { LocalNode, nodes, tuple, type Pid } from '../../../runtime/index.ts';

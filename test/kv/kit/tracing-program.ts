@@ -1,4 +1,4 @@
-/** Sets up OpenTelemetry in each thread of a program; every span is printed as a line. */
+/** Sets up OpenTelemetry in each thread of an OS process, and prints every span as one line. */
 import * as api from '@opentelemetry/api';
 import { NodeTracerProvider, SimpleSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-node';
 import { writeSync } from 'node:fs';

@@ -1,3 +1,4 @@
+/** Tests how the initial members bootstrap a cluster, and how other nodes join it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QuorateOptions } from '../../../kv/index.ts';

@@ -1,3 +1,4 @@
+/** Tests how each membership step derives the next configuration. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { forcedConfig, isForced, nextConfig, type Step } from '../../../kv/membership/config.ts';
@@ -41,7 +42,7 @@ test('a configuration keeps only its predecessor, and the last destruction of ea
   assert.deepEqual([config.prev?.epoch, config.prev?.prev], [3, null]);
 });
 
-test('the restart of a memory cluster is a reset, but not a forced one', () => {
+test('the restart of a memory cluster is a reset, but not a force reset', () => {
   const config = nextConfig(THREE, { kind: 'restart', members: THREE.members });
   assert.deepEqual([config.syncEpoch, config.resetEpoch, isForced(THREE, config)], [2, 2, false]);
 });

@@ -1,3 +1,4 @@
+/** Tests when a bucket loses its keys: ephemeral buckets and `Bucket.destroy`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, type BucketOptions, type Quorate } from '../../../kv/index.ts';

@@ -1,3 +1,4 @@
+/** Tests `Cluster.forceReset`, the unsafe recovery from a permanent loss of the quorum. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, type Quorate } from '../../../kv/index.ts';
@@ -38,7 +39,7 @@ test('after a force reset the only survivor continues with its keys, and the clu
     await assertKeys(d);
   }));
 
-test('a force reset merges the keys of the survivors, and leaves a vacant vote for a former member', () =>
+test('a force reset combines the keys of the survivors, and leaves a vacant vote for a former member', () =>
   withInside(async (cluster) => {
     const options = { clusterSize: 5, replaceAfterMs: Infinity };
     const nodes = await cluster.startSettledWith(options, 1, 2, 3, 4, 5);

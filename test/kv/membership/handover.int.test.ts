@@ -1,3 +1,4 @@
+/** Tests how a vote moves to another node: on shutdown, after a timeout, and with `replaceMember`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster } from '../../../kv/index.ts';
@@ -123,7 +124,7 @@ test('the hard state stays bounded over 30 replacements with new node names', (t
       [leaving, number] = [joining, next];
     }
     t.diagnostic(`bytes after the first and the last replacement: ${sizes[0]}, ${sizes.at(-1)}`);
-    // Only the numbers of the epochs get longer.
+    // Only the epoch numbers get longer.
     assert.ok(Math.max(...sizes) - Math.min(...sizes) < 20, sizes.join());
     await assertKeys(a);
   }));

@@ -1,4 +1,4 @@
-/** A member is a data directory, whatever node name runs on it. */
+/** Tests that a member is identified by its data directory, not by its node name. */
 import assert from 'node:assert/strict';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ test('a node with an empty directory replaces the member that had its name', () 
     await assertKeys(again);
   }));
 
-test('a cloned directory is refused, also after the original has stopped', async (t) => {
+test('a cloned directory is refused, even after the original has stopped', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'quorate-clone-'));
   t.after(() => rm(root, { recursive: true, force: true }));
   // Without `directory`, the node uses real files.

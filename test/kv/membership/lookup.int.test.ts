@@ -1,4 +1,7 @@
-/** Clusters whose `peers` is a lookup, in the simulated world. Each start of a node has an address, as a pod does. */
+/**
+ * Tests simulated clusters whose `peers` option is a lookup function. A node can get a new address at each start, as a
+ * pod does.
+ */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { kv } from '../../../kv/index.ts';
@@ -71,7 +74,7 @@ class Pods {
   }
 }
 
-test('six nodes bootstrap one cluster, at whatever moments they start and the lookup learns of them', async (t) => {
+test('six nodes bootstrap one cluster, regardless of when they start and when the lookup finds them', async (t) => {
   for (const seed of SEEDS) {
     const pods = new Pods(t, 6, seed);
     const { world } = pods;
@@ -99,7 +102,7 @@ test('fewer nodes than clusterSize wait, although they are a majority of it', as
   await pods.settle();
 });
 
-test('nodes whose answers differ wait until they are equal', async (t) => {
+test('nodes whose lookups return different lists wait until the lists are equal', async (t) => {
   const pods = new Pods(t, 5);
   pods.answerFor = (node) => (node <= 2 ? [1, 2, 3] : node === 3 ? pods.running : [3, 4, 5]);
   for (const node of [1, 2, 3, 4, 5]) pods.start(node);

@@ -1,3 +1,4 @@
+/** Tests restarts and data loss in clusters with memory storage. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, type Quorate } from '../../../kv/index.ts';

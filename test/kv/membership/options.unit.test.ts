@@ -1,3 +1,4 @@
+/** Tests the validation of the options of `startQuorate`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
@@ -16,7 +17,7 @@ test('invalid options are refused before anything starts', async () => {
     await refused({ peers: 'n2@127.0.0.1' as never }, { argument: 'peers' });
     await refused({ clusterSise: 1 } as never, { condition: 'unknown_option', argument: 'clusterSise' });
     await refused({ port: 4000 } as never, { condition: 'misplaced_option', argument: 'port' });
-    // If this were taken for 'new', it would bootstrap a second cluster.
+    // If this typo were treated as 'new', the node would bootstrap a second cluster.
     await refused({ bootstrap: 'Join' as never }, { argument: 'bootstrap' });
     await refused({ peers: ['n1@127.0.0.1:7000'] }, { argument: 'peers' });
     await refused({ peers: ['"n1@127.0.0.1"'] }, { argument: 'peers' });
@@ -32,7 +33,7 @@ test('invalid options are refused before anything starts', async () => {
     await refused({ preload: 'setup.js' as never }, { argument: 'preload' });
     await refused({ resolve: 5 as never }, { argument: 'resolve' });
     await refused({ dataDir: false as never }, { argument: 'dataDir' });
-    // This is how a value comes from an environment variable.
+    // A value from an environment variable is a string.
     await refused({ silenceMs: '5' as never }, { argument: 'silenceMs', received: '"5"' });
     await assert.rejects(startQuorate(null as never), { code: 'badarg' });
     await refused({ locks: { fenceMs: 100 } as never }, {});

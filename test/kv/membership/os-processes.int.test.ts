@@ -1,4 +1,4 @@
-/** Clusters of OS processes with real files. */
+/** Tests clusters of OS processes with real files. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
@@ -40,7 +40,7 @@ function untilGone(node: NodeProgram, key: string): Promise<void> {
   return until(async () => isDeepStrictEqual(await get(), { ok: true, value: null }), `${key} to be gone`);
 }
 
-/** Puts one key after the other while `work` runs. Resolves to their number and the longest wait for one of them. */
+/** Puts keys sequentially while `work` runs. Resolves to the number of keys and the longest time between two puts. */
 async function writeDuring(
   node: NodeProgram,
   prefix: string,
@@ -62,7 +62,7 @@ async function writeDuring(
 test('with 50,000 keys, shrinking from 4 to 3 pauses a writer for at most 1 s, and from 5 to 4 loses nothing', async (t) => {
   const [a, b, c, d, e] = await startReady(await createCluster(t, { clusterSize: 5 }), 1, 2, 3, 4, 5);
   await a.ask('load', 'key', 50_000, 256);
-  // From 5 to 4, all members do a state transfer while they vote. That slows the writer as much as CPUs are short.
+  // From 5 to 4, all members do a state transfer while they vote. That slows the writer if CPUs are scarce.
   for (const [leaving, size, limitMs] of [
     [e, 4, 5000],
     [d, 3, 1000],
@@ -77,7 +77,7 @@ test('with 50,000 keys, shrinking from 4 to 3 pauses a writer for at most 1 s, a
   assert.deepEqual(await c.ask('missing', 'key', 50_000), NOTHING_MISSING);
 });
 
-test('a node that cannot join without a killed member says so, and joins when that member is back', async (t) => {
+test('a node that cannot join while a member is down reports no_quorum, and joins when that member returns', async (t) => {
   const cluster = await createCluster(t);
   const [a, b] = await startReady(cluster, 1, 2);
   await a.ask('put', 'key', 1);
@@ -124,7 +124,7 @@ for (const storage of ['disk', 'memory']) {
   });
 }
 
-test('with one of three nodes killed the store answers, and with two killed it says no_quorum', async (t) => {
+test('the store is available with one of three nodes killed, and returns no_quorum with two killed', async (t) => {
   const [a, b, c] = await startReady(await createCluster(t), 1, 2, 3);
   await a.ask('put', 'kept', 'yes');
   await c.ask('bind', 'bound', 'to a process of n3');
@@ -137,7 +137,7 @@ test('with one of three nodes killed the store answers, and with two killed it s
   await assert.rejects(a.ask('put', 'kept', 'no', { noQuorum: 'fail' }), { code: 'no_quorum' });
 });
 
-test('a key bound to a process is gone on every node after the process has ended, or its thread', async (t) => {
+test('a key that is bound to a process is erased on every node after the process or its thread exits', async (t) => {
   const nodes = await startReady(await createCluster(t, { threads: 2 }), 1, 2, 3);
   const [a, b] = nodes;
   const places = { process: null, worker: { thread: 2 }, isolated: { isolated: true }, system: { thread: 1 } };
@@ -150,7 +150,7 @@ test('a key bound to a process is gone on every node after the process has ended
   }
 });
 
-test('a key bound to a process of a paused node is gone within seconds', async (t) => {
+test('a key that is bound to a process on a paused node is erased within seconds', async (t) => {
   const [a, , c] = await startReady(await createCluster(t), 1, 2, 3);
   await c.ask('bind', 'bound', 1);
   const pausedAt = performance.now();
@@ -160,11 +160,15 @@ test('a key bound to a process of a paused node is gone within seconds', async (
   assert.ok(tookMs > 3000 && tookMs < 20_000, `it took ${tookMs.toFixed()} ms`);
 });
 
-test('a node with one thread may be unresponsive for ten seconds, but not for 40', { skip: unlessSoak }, async (t) => {
-  const [a, ...others] = await startReady(await createCluster(t, { threads: 0 }), 1, 2, 3);
-  const pausedAt = performance.now();
-  for (const other of others) other.signal('SIGSTOP');
-  await until(async () => !((await a.ask('health')) as Health).ready);
-  const tookMs = performance.now() - pausedAt;
-  assert.ok(tookMs > 10_000 && tookMs < 40_000, `it took ${tookMs.toFixed()} ms`);
-});
+test(
+  'a node that runs on one thread is considered down after a pause of 10 to 40 s',
+  { skip: unlessSoak },
+  async (t) => {
+    const [a, ...others] = await startReady(await createCluster(t, { threads: 0 }), 1, 2, 3);
+    const pausedAt = performance.now();
+    for (const other of others) other.signal('SIGSTOP');
+    await until(async () => !((await a.ask('health')) as Health).ready);
+    const tookMs = performance.now() - pausedAt;
+    assert.ok(tookMs > 10_000 && tookMs < 40_000, `it took ${tookMs.toFixed()} ms`);
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests the planner, which derives the next membership step from the statuses of the connected nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nextConfig } from '../../../kv/membership/config.ts';
@@ -60,14 +61,14 @@ function statusOf(config: ClusterConfig | null, number: number, changes: Changes
   };
 }
 
-/** The plan of each of the nodes. */
+/** Returns the plan that each node computes. */
 function plansOf(config: ClusterConfig | null, nodes: Nodes, facts: Partial<Facts> = {}): Plan[] {
   const all = Object.entries(nodes).map(([number, changes]) => statusOf(config, Number(number), changes));
   const common = { config, join: [], looksUp: false, discoveryMs: 0, leaseMs: 1000, destroy: null, ...facts };
   return all.map((me) => planNext({ ...common, nodes: [me, ...all.filter((other) => other !== me)] }));
 }
 
-/** For example `n4: replace id3`, where n4 is the proposer, or `no_quorum n2,n3`. */
+/** Formats a plan, for example as `n4: replace id3`, where n4 is the proposer, or as `no_quorum n2,n3`. */
 function describe(plan: Plan | undefined): string {
   if (plan == null) return 'nothing';
   if (!isProposal(plan)) return `${plan.blocked} ${plan.nodes.join()}`.trim();
@@ -94,11 +95,11 @@ const SITUATIONS: [title: string, config: ClusterConfig, nodes: Nodes, plan: str
   ['one broken link does not cost a vote', THREE, { 1: OVERDUE_3, 2: OK, 4: OK }, 'nothing'],
   ['a stopping member hands its vote over', THREE, { 1: OK, 2: STOPPING, 3: OK, 4: OK }, 'n4: replace id2'],
   ['a stopping member keeps its vote without a successor', THREE, { 1: OK, 2: STOPPING, 3: OK }, 'nothing'],
-  ['a stopping node is no successor', THREE, { 1: OK, 2: STOPPING, 4: STOPPING }, 'nothing'],
-  ['a node with a failed disk is no successor', THREE, { 1: OK, 2: STOPPING, 4: FAILED }, 'nothing'],
-  ['a node without a quorum is no successor', THREE, { 1: OK, 2: STOPPING, 4: { seesQuorum: false } }, 'nothing'],
-  ['the node of a command is no successor', THREE, { 1: OK, 2: STOPPING, 4: { initialMembers: [] } }, 'nothing'],
-  ['a memory node is no successor in a disk cluster', THREE, { 1: OK, 2: STOPPING, 4: { storage: 'memory' } }, 'nothing'],
+  ['a stopping node is not a successor', THREE, { 1: OK, 2: STOPPING, 4: STOPPING }, 'nothing'],
+  ['a node with a failed disk is not a successor', THREE, { 1: OK, 2: STOPPING, 4: FAILED }, 'nothing'],
+  ['a node without a quorum is not a successor', THREE, { 1: OK, 2: STOPPING, 4: { seesQuorum: false } }, 'nothing'],
+  ['the node of a CLI command is not a successor', THREE, { 1: OK, 2: STOPPING, 4: { initialMembers: [] } }, 'nothing'],
+  ['a memory node is not a successor in a disk cluster', THREE, { 1: OK, 2: STOPPING, 4: { storage: 'memory' } }, 'nothing'],
   ['the successor with the most buckets wins', THREE, { 1: OK, 2: STOPPING, 4: OK, 5: { buckets: ['a'] } }, 'n5: replace id2'],
 
   ['a vacant vote is filled', VACANT, { 1: OK, 2: OK, 4: OK }, 'n4: add'],
@@ -111,12 +112,12 @@ const SITUATIONS: [title: string, config: ClusterConfig, nodes: Nodes, plan: str
   ['a member with damaged tables replaces itself', THREE, { 1: OK, 2: OK, 3: DAMAGED }, 'n3: replace id3'],
   ['a new directory replaces the member that had its name', THREE, { 1: OK, 2: OK, 3: { id: 'new' } }, 'n3: replace id3'],
   ['a renamed member replaces itself', THREE, { 1: OK, 2: OK, 7: { id: 'id3' } }, 'n7: replace id3'],
-  ['a missing member may have what a lost one had', THREE, { 1: OK, 2: LOST }, 'state_unavailable n3'],
+  ['a missing member may still hold the data that another member lost', THREE, { 1: OK, 2: LOST }, 'state_unavailable n3'],
   ['two of three members have lost their tables', THREE, { 1: OK, 2: LOST, 3: LOST }, 'state_lost n2,n3'],
   ['a disk cluster never starts empty', THREE, { 1: LOST, 2: LOST, 3: LOST }, 'state_lost n1,n2,n3'],
   ['a memory cluster starts empty when all have restarted', MEMORY, { 1: LOST, 2: LOST, 3: LOST }, 'n1: restart n1,n2,n3'],
   ['a memory cluster waits for the last member', MEMORY, { 1: LOST, 2: LOST }, 'state_unavailable n3'],
-  ['a memory cluster keeps what one member has', MEMORY, { 1: OK, 2: LOST, 3: LOST }, 'state_lost n2,n3'],
+  ['a memory cluster does not start empty while one member has data', MEMORY, { 1: OK, 2: LOST, 3: LOST }, 'state_lost n2,n3'],
   ['no step is taken during a state transfer', REPLACED, { 1: STOPPING, 2: OK, 4: BEHIND, 5: OK }, 'catching_up n4'],
   ['a former member is a source for its successor', REPLACED, { 1: OK, 3: STOPPING, 4: BEHIND }, 'catching_up n4'],
   ['a former member is named if it is needed', REPLACED, { 1: OK, 4: BEHIND }, 'state_unavailable n2,n3'],

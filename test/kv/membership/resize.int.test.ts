@@ -1,3 +1,4 @@
+/** Tests growing and shrinking a cluster with `Cluster.resizeCluster`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,3 +1,4 @@
+/** Tests the state transfer of a joining node, including failures of the node and of its sources. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Bucket, type Quorate } from '../../../kv/index.ts';
@@ -82,7 +83,7 @@ test('a joining node starts over if a source fails between the copy and the step
     assert.ok(storedKeys(d, 'PaxosKV').includes('late'));
   }));
 
-test('a joining node that fails during its copy costs the cluster nothing', (t) =>
+test('the cluster is unaffected if a joining node fails during its copy', (t) =>
   withInside(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     const epoch = epochOf(a);

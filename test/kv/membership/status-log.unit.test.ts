@@ -1,3 +1,4 @@
+/** Tests which changes of the cluster status are logged, and when. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterStatus, Condition } from '../../../kv/index.ts';
@@ -5,7 +6,7 @@ import { StatusLog } from '../../../kv/membership/status-log.ts';
 
 const AFTER_STARTUP_MS = 10_000;
 
-/** The status of n1 in a cluster of three, while it is connected to those other members. */
+/** Returns the status of n1 in a cluster of three, while it is connected to the members `others`. */
 function seeing(others: readonly string[], changes: Partial<ClusterStatus> = {}): ClusterStatus {
   const names = changes.members ?? ['n1', 'n2', 'n3'];
   const members = names.map(
@@ -45,7 +46,7 @@ function linesFrom(startMs: number, ...statuses: ClusterStatus[]): string[] {
 
 const ALL = seeing(['n2', 'n3']);
 
-/** The lines after the one for a complete cluster. */
+/** Returns the lines that follow the line for a fully connected cluster. */
 const linesOf = (...statuses: ClusterStatus[]): string[] => linesFrom(AFTER_STARTUP_MS, ALL, ...statuses).slice(1);
 
 test('a line names the nodes that have joined and left', () => {

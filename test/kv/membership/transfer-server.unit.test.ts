@@ -1,4 +1,4 @@
-/** When a node refuses to be the source of a state transfer. */
+/** Tests when a node refuses to be the source of a state transfer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { firstConfig } from '../../../kv/membership/config.ts';

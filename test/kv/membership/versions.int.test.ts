@@ -1,4 +1,4 @@
-/** Versions continue above those of data that was lost (PROTOCOL.md, 7.11). */
+/** Tests that versions continue above the versions of lost data (PROTOCOL.md, 7.11). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../../kv/index.ts';

@@ -1,3 +1,4 @@
+/** Tests the Paxos vote on the next configuration, with lost messages and killed proposers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createState, step } from '../../../kv/membership/core.ts';
@@ -55,7 +56,7 @@ class Machines {
     return hard;
   }
 
-  /** Any node proposes this step by itself, so it can have two proposers. */
+  /** Requests the destruction of a bucket. The requesting node proposes this step itself, so proposers can compete. */
   destroy(name: string, bucket: string): void {
     this.#step(name, { kind: 'request', id: 1, request: { kind: 'destroyBucket', bucket }, timeoutMs: Infinity });
   }
@@ -184,7 +185,7 @@ test('a member finishes the step of a dead proposer', () => {
   assert.deepEqual(machines.destroyedIn(2), ['a']);
 });
 
-test('a new proposer finishes the step of a dead one before its own, also if the acceptor has restarted', () => {
+test('a new proposer finishes the step of a dead proposer before its own, even if the acceptor has restarted', () => {
   const machines = afterDeadProposer();
   machines.start(machines.kill('n2'));
   machines.destroy('n3', 'b');

@@ -1,7 +1,6 @@
 /**
- * What operations cost, in messages between nodes: every row of the register protocol's table that is not about
- * membership or locks, with the proposer on a member. Hints (Chosen, Forget) travel with others and nobody waits for
- * them; they are counted apart.
+ * Counts the messages between nodes for each register operation, with the proposer on a member. Hints (chosen and purge
+ * messages) are counted separately, because they are batched with other messages and no operation waits for them.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -25,20 +24,20 @@ function valueOf(outcome: Outcome): unknown {
   return outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell.value : null;
 }
 
-/** Counts from here on. */
+/** Resets the message counters. */
 function reset(cluster: SmallCluster): void {
   cluster.messages = 0;
   cluster.hints = 0;
   cluster.messagesOf = [];
 }
 
-/** `proposer` no longer reckons with these members, and nothing reaches them. */
+/** Marks these members as disconnected for `proposer`, so that it sends them no requests. */
 function takeDown(cluster: SmallCluster, proposer: number, members: readonly number[]): void {
   const own = cluster.proposers[proposer] as { connected: number };
   for (const member of members) own.connected &= ~(1 << member);
 }
 
-/** A key whose bound thing has ended, as a majority has seen. */
+/** Puts an ephemeral key, and makes all members observe the end of its lifetime. */
 function putToBeErased(cluster: SmallCluster): Ballot {
   const put = cluster.finish(0, createPut('k', 1, BOUND));
   assert.ok(put.kind === 'ok' && put.cell !== null);
@@ -50,8 +49,8 @@ for (const N of [3, 5]) {
   const others = N - 1;
   const q = Math.floor(N / 2) + 1;
 
-  describe(`what operations cost with ${N} members`, () => {
-    it('a put of a fresh key is one round trip, and N - 1 hints', () => {
+  describe(`the cost of operations with ${N} members`, () => {
+    it('a put of a new key takes one round trip and N - 1 hints', () => {
       const cluster = new SmallCluster(N);
       cluster.finish(1, createPut('k', 1, null));
       assert.equal(cluster.messages, 2 * others);
@@ -59,7 +58,7 @@ for (const N of [3, 5]) {
     });
 
     for (let down = 1; down <= N - q; down++) {
-      it(`with ${down} known to be down it is two, among those that are up`, () => {
+      it(`a put takes two round trips to the remaining members if ${down} of the members are known to be down`, () => {
         const cluster = new SmallCluster(N);
         takeDown(
           cluster,
@@ -71,12 +70,13 @@ for (const N of [3, 5]) {
       });
     }
 
-    it('of two puts of a fresh key at once each is two round trips, the loser three when it comes too early', () => {
+    it('two concurrent puts of a new key take two round trips each, or three for the loser if it retries too early', () => {
       for (const early of [false, true]) {
         const cluster = new SmallCluster(N);
         const loser = cluster.start(0, createPut('k', 'x', null));
         const winner = cluster.start(N - 1, createPut('k', 'y', null));
-        // each has its own member, and the higher ballot is everywhere before the lower one
+        // Each put reaches its own member first. On all other members the higher ballot arrives before the lower
+        // ballot.
         cluster.deliverOne((m) => m.proposer === 0 && m.member === 0);
         cluster.deliverAll((m) => m.proposer === N - 1 && m.message.kind === 'prepare');
         cluster.deliverAll((m) => m.message.kind !== 'accept' && m.message.kind !== 'accepted');
@@ -94,7 +94,7 @@ for (const N of [3, 5]) {
       }
     });
 
-    it('a put of a key that is known to be chosen is answered by the replies to its Prepare', () => {
+    it('a put of a key that is known to be chosen completes with the replies to its Prepare', () => {
       const cluster = new SmallCluster(N);
       cluster.finish(0, createPut('k', 1, null));
       reset(cluster);
@@ -102,7 +102,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.messages, 2 * others);
     });
 
-    it('a change after an own Prepare for the key does not begin with the ballot of the change before', () => {
+    it('a change does not reuse its prepared ballot after the same proposer has sent another Prepare for the key', () => {
       const cluster = new SmallCluster(N);
       cluster.finish(0, createChange('k', add));
       cluster.finish(0, createPut('k', 7, null));
@@ -111,7 +111,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.messages, 4 * others);
     });
 
-    it('a read that finds agreement is one round trip and changes nothing', () => {
+    it('a read that finds agreement takes one round trip and writes nothing', () => {
       const cluster = new SmallCluster(N);
       cluster.finish(0, createPut('k', 1, null));
       reset(cluster);
@@ -120,7 +120,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.hints, 0);
     });
 
-    it('a read of a fast value without the hint needs all members, and then still one round trip', () => {
+    it('a read of a fast value without the chosen hint needs all members, but only one round trip', () => {
       const cluster = new SmallCluster(N);
       cluster.start(0, createPut('k', 1, null));
       cluster.deliverAll((m) => m.message.kind !== 'chosen');
@@ -130,7 +130,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.messages, 2 * others);
     });
 
-    it('a read that finds no agreement is five round trips: it reads thrice and writes back; started classic it is two', () => {
+    it('a read that finds no agreement takes five round trips, or two if it starts with a classic round', () => {
       for (const startsClassic of [false, true]) {
         const cluster = new SmallCluster(N);
         cluster.start(0, createChange('k', add));
@@ -143,9 +143,10 @@ for (const N of [3, 5]) {
       }
     });
 
-    it('a read that misses an answer is two round trips when its Prepare finds agreement', () => {
+    it('a read that loses a reply takes two round trips if its second attempt finds agreement', () => {
       const cluster = new SmallCluster(N);
-      // a quorum holds the change, member 1 does not, and the reader is told of it by too few at first
+      // A quorum has accepted the change, but member 1 has not. At first, too few members report the change to the
+      // reader.
       cluster.start(0, createChange('k', add));
       cluster.deliverAll((m) => m.message.kind === 'prepare' || m.message.kind === 'promise');
       cluster.deliverAll((m) => m.message.kind === 'accept' && (m.member === 0 || m.member > N - q));
@@ -162,7 +163,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.messages, 4 * others);
     });
 
-    it("the same proposer's next change is one round trip, another's is two", () => {
+    it('the next change takes one round trip from the same proposer, and two from another proposer', () => {
       const cluster = new SmallCluster(N);
       cluster.finish(0, createChange('k', add));
       assert.equal(cluster.messages, 4 * others);
@@ -175,7 +176,7 @@ for (const N of [3, 5]) {
       assert.equal(cluster.messages, 4 * others);
     });
 
-    it('an erase is two round trips after the observations of a majority', () => {
+    it('an erase takes two round trips once a majority has observed the end of the lifetime', () => {
       const cluster = new SmallCluster(N, { forgets: false });
       const ver = putToBeErased(cluster);
       reset(cluster);
@@ -184,17 +185,17 @@ for (const N of [3, 5]) {
       assert.equal(valueOf(cluster.finish(2, createRead('k'))), null);
     });
 
-    it("forgetting costs N - 1 hints more when the eraser's Accept reached all", () => {
+    it('purging takes N - 1 more hints if the Accept of the erase reached all members', () => {
       const cluster = new SmallCluster(N);
       const ver = putToBeErased(cluster);
       reset(cluster);
       assert.equal(cluster.finish(0, createErase('k', ver)).kind, 'ok');
       assert.equal(cluster.messages, 4 * others);
-      assert.equal(cluster.hints, 2 * others, 'Chosen and Forget');
+      assert.equal(cluster.hints, 2 * others, 'one chosen hint and one purge hint per member');
       for (const acceptor of cluster.acceptors) assert.equal(acceptor.keys.size, 0);
     });
 
-    it('and two round trips more when it did not', () => {
+    it('purging takes two more round trips if the Accept of the erase missed a member', () => {
       const cluster = new SmallCluster(N);
       const ver = putToBeErased(cluster);
       cluster.start(0, createErase('k', ver));
@@ -209,7 +210,7 @@ for (const N of [3, 5]) {
   });
 }
 
-it('while too few members vote one operation asks for all that wait, and they go on when enough do', () => {
+it('while too few members vote, retries are rate limited across operations, and all resume once a quorum votes', () => {
   const cluster = new SmallCluster(3);
   const [, second, third] = cluster.acceptors;
   assert.ok(second && third);

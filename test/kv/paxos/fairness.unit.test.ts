@@ -1,4 +1,4 @@
-/** Proposers that all want the same key get on, every one of them: the back-off is random, and nobody starves. */
+/** Tests that the randomized backoff lets every proposer make progress on a contended key. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { stepAcceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
@@ -20,7 +20,7 @@ const add: Change = (cell) => {
   return { draft: { live: true, value, bind: null }, result: value };
 };
 
-/** Members with a proposer each, in virtual time, each changing the same key again and again. */
+/** Simulates members in virtual time. Each has a proposer that changes the same key repeatedly. */
 class Contest {
   readonly done: number[];
   readonly longestMs: number[];
@@ -74,7 +74,7 @@ class Contest {
     }
   }
 
-  /** A change that slept through more changes than a cell remembers cannot know whether it took effect. */
+  /** Records an outcome. It is `unknown` if more changes happened during the backoff than a cell's history holds. */
   #answered(i: number, kind: string): void {
     this.outcomes[kind] = (this.outcomes[kind] ?? 0) + 1;
     if (kind !== 'unknown') this.done[i] = (this.done[i] as number) + 1;
@@ -105,9 +105,9 @@ class Contest {
   }
 }
 
-describe('proposers that all change one key', () => {
+describe('proposers that contend for one key', () => {
   for (const members of [3, 5]) {
-    it(`of ${members} each gets its share, and no change waits for longer than half a second`, () => {
+    it(`each of ${members} proposers gets a fair share, and no change waits longer than 500 ms`, () => {
       const shares: number[] = [];
       const longest: number[] = [];
       let unknown = 0;
@@ -117,10 +117,10 @@ describe('proposers that all change one key', () => {
         unknown += (outcomes['unknown'] ?? 0) / sum / 20;
         shares.push(Math.min(...done) / (sum / members));
         longest.push(Math.max(...longestMs));
-        // a round trip is about 1.3 ms here: at least half of what one proposer alone would do
+        // A round trip takes about 1.3 ms here, so this is about half of the throughput of a single proposer.
         assert.ok(sum > 1500, `${sum} changes in ${RUN_MS} ms`);
       }
-      assert.ok(Math.min(...shares) > 0.33, `the least share of a fair one is ${Math.min(...shares)}`);
+      assert.ok(Math.min(...shares) > 0.33, `one proposer got ${Math.min(...shares)} of a fair share`);
       assert.ok(Math.max(...longest) < 500, `the longest wait is ${Math.max(...longest)} ms`);
       assert.ok(unknown < 0.15, `${unknown} of the changes ended in unknown`);
     });

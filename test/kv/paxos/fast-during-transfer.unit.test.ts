@@ -1,4 +1,7 @@
-/** A member that keeps voting during its state transfer does not help to choose a fast value (PROTOCOL.md, 7.6). */
+/**
+ * Tests that a member that keeps voting during its state transfer does not help to choose a fast value (PROTOCOL.md,
+ * 7.6).
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { firstConfig, nextConfig } from '../../../kv/membership/config.ts';
@@ -25,13 +28,13 @@ function offer(acceptor: Acceptor): string[] {
 }
 
 describe('a fast value that is offered during a state transfer', () => {
-  it('gets only a promise', () => {
+  it('is not accepted, and gets only a promise', () => {
     const incomplete = member('a', 1);
     assert.deepEqual(offer(incomplete), ['promise']);
     assert.equal(incomplete.keys.get('k')?.cell, null);
   });
 
-  it('gets only a promise if the member has inherited it', () => {
+  it('gets only a promise even if the member has inherited that value', () => {
     const [incomplete, complete] = [member('a', 1), member('b', 2)];
     assert.deepEqual(offer(complete), ['taken']);
     merge(incomplete, config, [{ floor: complete.floor, entries: complete.keys }]);

@@ -1,5 +1,6 @@
 /**
- * What a key remembers of the lock that guards it, and what it refuses then: the changes by themselves, without time.
+ * Tests the fencing record of a key and the writes that it refuses, using the pure change functions (PROTOCOL.md,
+ * 10.7).
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -26,7 +27,7 @@ const ballot = (r: number): Ballot => ({ epoch: 1, round: r, proposer: 1 });
 const guardOf = (round: number, lock = 'lock'): Guard => ({ lock, token: round });
 const set = (value: unknown): Change => writeChange('any', value, 'kept');
 
-/** A key that is changed again and again, at one system time. */
+/** Applies successive changes to the cell of one key. */
 class Changing {
   cell: Cell | null = null;
   #round = 0;
@@ -39,8 +40,8 @@ class Changing {
   }
 }
 
-describe('a key with a guard', () => {
-  it('takes what comes with the same or a higher token, and refuses a lower one', () => {
+describe('a key with a fencing record', () => {
+  it('accepts a write with the same or a higher token, and refuses a lower token', () => {
     const key = new Changing();
     assert.equal(key.do(guarded(set(1), guardOf(5))), 'written');
     assert.equal(key.do(guarded(set(2), guardOf(5))), 'written');
@@ -49,7 +50,7 @@ describe('a key with a guard', () => {
     assert.deepEqual([key.cell?.value, key.cell?.guard], [3, guardOf(7)]);
   });
 
-  it('takes what comes without a token, and goes on refusing what comes with a lower one', () => {
+  it('accepts a write without a token, and still refuses a lower token afterward', () => {
     const key = new Changing();
     key.do(guarded(set(1), guardOf(5)));
     assert.equal(key.do(set(2)), 'written');
@@ -57,7 +58,7 @@ describe('a key with a guard', () => {
     assert.deepEqual([key.cell?.value, key.cell?.guard], [2, guardOf(5)]);
   });
 
-  it('refuses another lock, whatever its token, until that one takes it over', () => {
+  it('refuses writes under another lock, whatever the token, until that lock fences the key', () => {
     const key = new Changing();
     key.do(guarded(set(1), guardOf(5)));
     assert.equal(key.do(guarded(set(2), guardOf(9, 'other'))), 'fenced');
@@ -66,7 +67,7 @@ describe('a key with a guard', () => {
     assert.equal(key.do(guarded(set(4), guardOf(3, 'other'))), 'written');
   });
 
-  it('is fenced without a change of its value or lifetime, and only upwards', () => {
+  it('keeps its value and lifetime when it is fenced, and cannot be fenced with a lower token', () => {
     const key = new Changing();
     key.do(writeChange('any', 'kept', BOUND));
     const before = key.cell;
@@ -79,7 +80,7 @@ describe('a key with a guard', () => {
     assert.equal(key.do(guarded(set(1), guardOf(4))), 'fenced');
   });
 
-  it('remembers it for a day when it has ended, by a write or with its lifetime', () => {
+  it('keeps the record for 24 hours after it is deleted or expires', () => {
     const ends: readonly ((cell: Cell) => Change)[] = [
       () => set(null),
       () => guarded(set(null), guardOf(5)),
@@ -100,7 +101,7 @@ describe('a key with a guard', () => {
     }
   });
 
-  it('that was fenced before it was there refuses an earlier holder, and lets anybody else create it', () => {
+  it('refuses an earlier holder if it was fenced before it existed, and lets a write without a token create it', () => {
     const key = new Changing();
     key.do(fenceChange(guardOf(5)));
     assert.equal(key.cell?.live, false);
@@ -108,10 +109,10 @@ describe('a key with a guard', () => {
     assert.equal(key.cell?.live, false);
     assert.equal(key.do(putChange('first', null)), 'first');
     assert.deepEqual([key.cell?.bind, key.cell?.guard], [null, guardOf(5)]);
-    assert.equal(key.do(guarded(putChange('late', null), guardOf(4))), 'first', 'the first value wins, as ever');
+    assert.equal(key.do(guarded(putChange('late', null), guardOf(4))), 'first', 'the first value wins');
   });
 
-  it('costs nothing where there is none: such a cell has no place for it', () => {
+  it('is the only kind of key whose cell has a field for the record', () => {
     const key = new Changing();
     key.do(set(1));
     assert.equal('guard' in (key.cell as Cell), false);
@@ -120,8 +121,8 @@ describe('a key with a guard', () => {
   });
 });
 
-describe('members', () => {
-  it('do not forget a guard before its time, and all of it after that', () => {
+describe('members that hold a fencing record', () => {
+  it('purge the key only after the record has expired', () => {
     const cluster = new SmallCluster(3, { forgets: true });
     const count = (): number => cluster.acceptors.filter(({ keys }) => keys.size > 0).length;
     const end = (life: Ballot, systemMs: number): Cell | null => {
@@ -141,7 +142,7 @@ describe('members', () => {
     assert.equal(count(), 0);
   });
 
-  it('watch for the end of that time', () => {
+  it('watch for the expiry of the record', () => {
     const [acceptor] = new SmallCluster(3).acceptors as [Acceptor];
     const cell = makeCell({ live: false, value: null, bind: null, guard: guardOf(5) }, null, ballot(1), 1000);
     const effects: AcceptorEffect[] = [];

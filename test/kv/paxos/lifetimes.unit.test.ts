@@ -1,4 +1,4 @@
-/** Lifetimes as one acceptor judges them. */
+/** Tests how a single acceptor watches lifetimes and records their end (PROTOCOL.md, 5). */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { nextConfig } from '../../../kv/membership/config.ts';
@@ -39,7 +39,7 @@ function take(acceptor: Acceptor, key: string, b: Ballot, cell: Cell): AcceptorE
 }
 
 describe('lifetimes at one acceptor', () => {
-  it('a bound cell is watched once, and an unbound one after it ends the watch', () => {
+  it('a cell with a lifetime is watched once, and a later cell without one ends the watch', () => {
     const acceptor = member();
     const watches = (effects: AcceptorEffect[]): number => effects.filter((effect) => effect.kind === 'watch').length;
     assert.equal(watches(take(acceptor, 'k', ballot(1), cellOf(1, ballot(1), bind))), 1);
@@ -48,7 +48,7 @@ describe('lifetimes at one acceptor', () => {
     assert.equal(watches(take(acceptor, 'k', ballot(4), cellOf(2, ballot(4)))), 0);
   });
 
-  it('an observation is filed under the incarnation and never counts against the next one', () => {
+  it('an observation applies to one incarnation of a key and never to the next', () => {
     const acceptor = member();
     take(acceptor, 'k', ballot(1), cellOf(1, ballot(1), bind));
     const effects: AcceptorEffect[] = [];
@@ -62,7 +62,7 @@ describe('lifetimes at one acceptor', () => {
     assert.deepEqual(acceptor.keys.get('k')?.seen, null);
   });
 
-  it('an observation of the lifetime before counts neither at a member nor in a decision once there is another one', () => {
+  it('an observation of a previous lifetime is ignored by the member and by an erase', () => {
     const acceptor = member();
     const first = cellOf(1, ballot(1), bind);
     take(acceptor, 'k', ballot(1), first);
@@ -82,7 +82,7 @@ describe('lifetimes at one acceptor', () => {
     assert.notEqual(eraseChange(ballot(2))(touched, ballot(3)).draft, null);
   });
 
-  it('a key that another one is bound to is gone when it is known to be erased, or forgotten below the floor', () => {
+  it('a parent key counts as gone when its tombstone is known to be chosen, or when it was purged below the low-water mark', () => {
     const acceptor = member();
     const isGone = (): boolean => isIncarnationGone(acceptor, 'k2', ballot(2));
     assert.equal(isGone(), false);
@@ -98,7 +98,7 @@ describe('lifetimes at one acceptor', () => {
     assert.equal(isGone(), true);
   });
 
-  it('a key that is missing below the floor is not gone during a state transfer', () => {
+  it('a key that is missing below the low-water mark does not count as gone during a state transfer', () => {
     const acceptor = member();
     acceptor.floor = ballot(6, 0);
     adopt(acceptor, nextConfig(configOf(3), { kind: 'remove', id: 'r2' }), 1);
@@ -121,7 +121,7 @@ describe('lifetimes at one acceptor', () => {
     assert.deepEqual(observed, ['node']);
   });
 
-  it('members take ranks without a tie, and the delay grows with the rank', () => {
+  it('members have distinct ranks, and the erase delay grows with the rank', () => {
     const config = configOf(5);
     const ranks = [0, 1, 2, 3, 4].map((place) => rankOf(config, place, 'apple'));
     assert.deepEqual([...ranks].sort(), [0, 1, 2, 3, 4]);

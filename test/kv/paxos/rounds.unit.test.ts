@@ -1,4 +1,4 @@
-/** Whole operations on the step functions: the textbook duels, repair, and what each operation costs. */
+/** Runs complete operations on the step functions: the textbook cases, dueling proposers, repair and faults. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OvertakenPuts } from '../../../kv/bucket/proposer/contention.ts';
@@ -35,14 +35,14 @@ function valueOf(outcome: Outcome): unknown {
   return outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell.value : null;
 }
 
-describe('the tutorial cases', () => {
-  it('one proposer alone gets its value chosen', () => {
+describe('the textbook cases', () => {
+  it('a single proposer gets its value chosen', () => {
     const cluster = new SmallCluster(3);
     assert.equal(resultOf(cluster.finish(0, createPut('k', 'x', null))), 'x');
     assert.equal(valueOf(cluster.finish(2, createRead('k'))), 'x');
   });
 
-  it('X and Y duel: Y comes later with a higher ballot and adopts the value of X', () => {
+  it('a later proposer with a higher ballot adopts the value that an earlier proposer got accepted', () => {
     const cluster = new SmallCluster(3);
     const x = cluster.start(0, createPut('k', 'x', null));
     // X reaches members 0 and 1 only; its Accept is at member 1 alone when Y begins.
@@ -61,18 +61,18 @@ describe('the tutorial cases', () => {
     assert.equal(cluster.outcomes.has(x), false);
   });
 
-  it('a member that is slow to say that it took the value leaves nobody in doubt whether it is chosen', () => {
+  it('all members learn that a fast value is chosen even if the last reply arrives late', () => {
     const cluster = new SmallCluster(3);
     const put = cluster.start(0, createPut('k', 'x', null));
     cluster.deliverAll((m) => isOfFirstPhase(m) && !(m.isReply && m.member === 2));
-    cluster.pass(0, 30); // no longer waits for it: an Accept is on its way
+    cluster.pass(0, 30); // The proposer stops waiting for member 2 and sends an Accept.
     cluster.deliverOne((m) => m.isReply && m.member === 2);
     assert.equal(resultOf(cluster.outcomeOf(put)), 'x');
     cluster.deliverAll();
     for (const { keys } of cluster.acceptors) assert.equal(keys.get('k')?.chosen, true);
   });
 
-  it('nobody waits for a member that does not vote yet, once it has said so, until it may vote', () => {
+  it('a proposer does not wait for a member that has reported that it is inactive, and uses it again later', () => {
     const cluster = new SmallCluster(3);
     const third = cluster.acceptors[2] as Acceptor;
     third.active = false;
@@ -108,7 +108,7 @@ describe('the tutorial cases', () => {
     assert.equal(resultOf(cluster.outcomeOf(y)), 'y');
   });
 
-  it('the loser is not woken early without a quorum, nor twice: it would back off and be woken without end', () => {
+  it('an overtaken put is woken early only once and only with a quorum, so that it cannot loop forever', () => {
     const cluster = new SmallCluster(3);
     const x = cluster.start(0, createPut('k', 'x', null));
     cluster.drop(to(0, 1, 2));
@@ -125,7 +125,7 @@ describe('the tutorial cases', () => {
   });
 });
 
-describe('propose, repair, repair after a re-send', () => {
+describe('proposing and repairing', () => {
   it('a proposal is accepted by a quorum in one round and the third member learns it later', () => {
     const cluster = new SmallCluster(3);
     const put = cluster.start(0, createPut('k', 'v', null));
@@ -143,7 +143,7 @@ describe('propose, repair, repair after a re-send', () => {
     const cluster = new SmallCluster(3);
     const put = cluster.start(0, createChange('k', add));
     cluster.deliverAll(isOfFirstPhase);
-    // Only its own member gets the Accept; then the proposer is gone.
+    // Only the proposer's own member receives the Accept, and then the proposer fails.
     cluster.deliverOne((m) => m.message.kind === 'accept' && m.member === 0);
     cluster.drop((m) => m.proposer === 0);
     assert.equal(valueOf(cluster.finish(1, createRead('k'))), 1);
@@ -152,7 +152,7 @@ describe('propose, repair, repair after a re-send', () => {
     assert.ok(holders.length >= 2);
   });
 
-  it('a change whose answers were lost is repaired by somebody else and its retry does not apply it twice', () => {
+  it('a change that another proposer repaired after its replies were lost is not applied again by its retry', () => {
     const cluster = new SmallCluster(3);
     const change = cluster.start(0, createChange('k', add));
     cluster.deliverAll(isOfFirstPhase);
@@ -168,8 +168,8 @@ describe('propose, repair, repair after a re-send', () => {
   });
 });
 
-describe('operations that meet trouble', () => {
-  it('without a quorum in reach nothing is sent and the answer is no_quorum', () => {
+describe('operations under faults', () => {
+  it('an operation without a reachable quorum sends nothing and fails with no_quorum', () => {
     const cluster = new SmallCluster(3);
     (cluster.proposers[0] as { connected: number }).connected = 0b001;
     assert.equal(cluster.finish(0, createPut('k', 1, null)).kind, 'no_quorum');
@@ -177,7 +177,7 @@ describe('operations that meet trouble', () => {
     assert.equal(cluster.cellAt(0, 'k'), null);
   });
 
-  it('a put that was sent and gets no answers by its deadline is unknown, a read is no_quorum', () => {
+  it('a put that gets no replies by its deadline fails with unknown, and a read fails with no_quorum', () => {
     const cluster = new SmallCluster(3);
     const put = cluster.start(0, createPut('k', 1, null, { deadlineMs: 100 }));
     const read = cluster.start(0, createRead('j', { deadlineMs: 100 }));
@@ -187,7 +187,7 @@ describe('operations that meet trouble', () => {
     assert.equal(cluster.outcomeOf(read).kind, 'no_quorum');
   });
 
-  it('an erase with one observation gives up and changes nothing', () => {
+  it('an erase with only one observation is abandoned and changes nothing', () => {
     const cluster = new SmallCluster(3);
     const bind = { pid: null, node: 'gone', key: null, until: null };
     const put = cluster.finish(0, createPut('k', 1, bind));
@@ -197,14 +197,14 @@ describe('operations that meet trouble', () => {
     assert.equal(valueOf(cluster.finish(1, createRead('k'))), 1);
   });
 
-  it('when another proposer changed the key, the prepared ballot is dropped and the change is made on top', () => {
+  it('a change drops its prepared ballot and builds on the new value if another proposer changed the key', () => {
     const cluster = new SmallCluster(3);
     cluster.finish(0, createChange('k', add));
     for (let i = 0; i < 40; i++) cluster.finish(1, createChange('k', add));
     assert.equal(resultOf(cluster.finish(0, createChange('k', add))), 42);
   });
 
-  it('... also when the key was erased and forgotten meanwhile', () => {
+  it('a change drops its prepared ballot if the key was erased and purged meanwhile', () => {
     const cluster = new SmallCluster(3);
     cluster.finish(0, createChange('k', add));
     cluster.finish(
@@ -216,7 +216,7 @@ describe('operations that meet trouble', () => {
     assert.equal(resultOf(cluster.finish(0, createChange('k', add))), 1);
   });
 
-  it('... and when one member does not answer, what may be at that one is not forgotten', () => {
+  it('a change remembers its refused offer if a member that may have accepted it does not reply', () => {
     const cluster = new SmallCluster(3);
     cluster.finish(0, createChange('k', add));
     for (let i = 0; i < 40; i++) cluster.finish(1, createChange('k', add));
@@ -231,11 +231,11 @@ describe('operations that meet trouble', () => {
     assert.equal(resultOf(cluster.outcomeOf(change)), 42);
   });
 
-  it('a put that meets a newer epoch goes on under the new configuration, and its first offer is not forgotten', () => {
+  it('a put that encounters a newer epoch continues in the new configuration and remembers its first offer', () => {
     const cluster = new SmallCluster(3);
     const next: Config = { ...cluster.config, epoch: 2, prev: cluster.config };
     const put = cluster.start(0, createPut('k', 'x', null));
-    // Member 0 takes the fast value, then all adopt epoch 2 before the other two are asked.
+    // Member 0 accepts the fast value. All members then adopt epoch 2 before the other two receive the Prepare.
     cluster.deliverOne(to(0));
     for (const acceptor of cluster.acceptors) adopt(acceptor, next, 1);
     cluster.deliverAll();
@@ -258,7 +258,7 @@ describe('operations that meet trouble', () => {
     assert.equal(cluster.cellAt(1, 'k')?.created.epoch, 2);
   });
 
-  it('a member that is behind is not waited for', () => {
+  it('a proposer does not wait for a member that is in an older epoch', () => {
     const cluster = new SmallCluster(3);
     const next: Config = { ...cluster.config, epoch: 2, prev: cluster.config };
     for (const member of [0, 1]) adopt(cluster.acceptors[member] as Acceptor, next, 1);
@@ -269,7 +269,7 @@ describe('operations that meet trouble', () => {
     assert.equal(resultOf(cluster.outcomeOf(put)), 'x');
   });
 
-  it('when a quorum is behind, the next attempt comes after a back-off, not after the time of an attempt', () => {
+  it('if a quorum is in an older epoch, the next attempt starts after a backoff instead of the attempt timeout', () => {
     for (const create of [() => createPut('k', 'x', null), () => createRead('k')]) {
       const cluster = new SmallCluster(3);
       const next: Config = { ...cluster.config, epoch: 2, prev: cluster.config };
@@ -292,14 +292,14 @@ describe('operations that meet trouble', () => {
     cluster.deliverAll((m) => !m.isReply);
     for (const place of [1, 2]) stepConnected(proposer, place, false, 0, []);
     cluster.deliverAll();
-    assert.equal(cluster.outcomes.has(put), false, 'whoever answers in their names has not said Hello');
+    assert.equal(cluster.outcomes.has(put), false, 'replies from disconnected members do not count');
     for (const place of [1, 2]) stepConnected(proposer, place, true, 0, []);
     cluster.pass(0, 500);
     cluster.deliverAll();
     assert.equal(resultOf(cluster.outcomeOf(put)), 'x');
   });
 
-  it('a node with an id that the configuration does not list is not waited for', () => {
+  it('a proposer does not wait for a node whose id is not in the configuration', () => {
     const cluster = new SmallCluster(3);
     const stranger = createAcceptor({ name: 'n2', id: 'other' }, false);
     adopt(stranger, cluster.config, 0);
@@ -309,7 +309,7 @@ describe('operations that meet trouble', () => {
     assert.equal(resultOf(cluster.outcomeOf(put)), 'x');
   });
 
-  it('a tombstone that all members accepted is forgotten, and a later put creates a higher version', () => {
+  it('a tombstone that all members accepted is purged, and a later put creates a higher version', () => {
     const cluster = new SmallCluster(3, { forgets: true });
     const bind = { pid: null, node: 'gone', key: null, until: null };
     const put = cluster.finish(0, createPut('k', 1, bind));
@@ -324,7 +324,7 @@ describe('operations that meet trouble', () => {
 });
 
 for (const idle of [0, 1, 2])
-  it(`a change that two refuse, and on which member ${idle} does not vote, is known not to be made`, () => {
+  it(`a change that two members refuse is known not to be applied if member ${idle} is inactive`, () => {
     const cluster = new SmallCluster(3);
     cluster.finish(0, createChange('k', add));
     cluster.finish(

@@ -1,4 +1,4 @@
-/** Each rule of the acceptor, of the choice and of the decision by itself, on hand-made states. */
+/** Tests each rule of the acceptor, the choice and the proposer's decision in isolation, on handwritten states. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createAcceptor, stepAcceptor } from '../../../kv/paxos/acceptor.ts';
@@ -55,7 +55,7 @@ const accept = (b: Ballot, cell: Cell, next: Ballot | null = null): RegisterRequ
 };
 
 describe('ballots', () => {
-  it('are compared by epoch, round and proposer, and so are their tokens, as texts', () => {
+  it('are ordered by epoch, then round, then proposer', () => {
     const p = 2 ** 53 - 1;
     const ascending = [ZERO, ballot(0, 1), ballot(1, 1), ballot(1, p), ballot(2, 0), ballot(p, p), ballot(1, 1, 2)];
     for (let i = 1; i < ascending.length; i++) {
@@ -70,7 +70,7 @@ describe('ballots', () => {
 });
 
 describe('an acceptor', () => {
-  it('takes a fast value only when it holds nothing, and only above its promise', () => {
+  it('accepts a fast value only if it has accepted nothing and the ballot is above its promise', () => {
     const [x, y] = [cellOf('x', ballot(1)), cellOf('y', ballot(2))];
     const fresh = newAcceptor();
     assert.equal(send(fresh, prepare(ballot(1), x))?.kind, 'taken');
@@ -86,14 +86,14 @@ describe('an acceptor', () => {
     assert.equal(send(promised, prepare(ballot(3), cellOf('z', ballot(3))))?.kind, 'taken');
   });
 
-  it('says to a duplicate of the fast Prepare again that it took it', () => {
+  it('replies to a duplicate fast Prepare as it did to the original', () => {
     const acceptor = newAcceptor();
     const x = cellOf('x', ballot(1));
     send(acceptor, prepare(ballot(1), x));
     assert.equal(send(acceptor, prepare(ballot(1), x))?.kind, 'taken');
   });
 
-  it('refuses an Accept below its promise, takes one at or above it, and raises the promise to next', () => {
+  it('refuses an Accept below its promise, accepts it otherwise, and then promises the next ballot', () => {
     const acceptor = newAcceptor();
     send(acceptor, prepare(ballot(5)));
     assert.equal(send(acceptor, accept(ballot(4), cellOf('x', ballot(4))))?.kind, 'nack');
@@ -103,7 +103,7 @@ describe('an acceptor', () => {
     assert.equal(acceptor.clock, 7);
   });
 
-  it('accepts a duplicate although it has promised more since', () => {
+  it('accepts a duplicate Accept even if it has since promised a higher ballot', () => {
     const acceptor = newAcceptor();
     const y = accept(ballot(5), cellOf('y', ballot(5)));
     send(acceptor, y);
@@ -112,7 +112,7 @@ describe('an acceptor', () => {
     assert.deepEqual(acceptor.keys.get('k')?.promised, ballot(9));
   });
 
-  it('refuses ballots below its floor for keys it does not know', () => {
+  it('refuses ballots below its low-water mark for unknown keys', () => {
     const acceptor = newAcceptor();
     acceptor.floor = ballot(5, 0, 2);
     acceptor.epoch = 2;
@@ -126,7 +126,7 @@ describe('an acceptor', () => {
     assert.equal(acceptor.keys.get('k')?.floorBefore, acceptor.floor);
   });
 
-  it('forgets exactly the tombstone that was accepted, and nothing newer promised', () => {
+  it('purges only the named tombstone, and only if it has promised no higher ballot', () => {
     const forget: RegisterRequest = { kind: 'forget', epoch: 1, key: 'k', ballot: ballot(4), floor: ballot(5, 0) };
     const live = newAcceptor();
     send(live, accept(ballot(4), cellOf('x', ballot(4))));
@@ -152,7 +152,7 @@ describe('an acceptor', () => {
     assert.equal(exact.clock, 5);
   });
 
-  it('believes a hint only about the very acceptance it names', () => {
+  it('applies a chosen hint only to the exact acceptance that the hint names', () => {
     const acceptor = newAcceptor();
     send(acceptor, prepare(ballot(1), cellOf('x', ballot(1))));
     send(acceptor, { kind: 'chosen', epoch: 1, key: 'k', ballot: ballot(1), fast: false });
@@ -161,7 +161,7 @@ describe('an acceptor', () => {
     assert.equal(acceptor.keys.get('k')?.chosen, true);
   });
 
-  it('answers other epochs with what the asker needs, and does not vote while it is not active', () => {
+  it('reports an epoch mismatch to the proposer, and does not vote while it is inactive', () => {
     const acceptor = newAcceptor();
     assert.equal(send(acceptor, { ...prepare(ballot(1)), epoch: 0 })?.kind, 'oldEpoch');
     assert.equal(send(acceptor, { ...prepare(ballot(1)), epoch: 2 })?.kind, 'behind');
@@ -170,7 +170,7 @@ describe('an acceptor', () => {
     assert.equal(acceptor.keys.size, 0);
   });
 
-  it('lets no promise and no acceptance leave before it is stored, when it is durable', () => {
+  it('persists a promise or an acceptance before it replies, if it is durable', () => {
     for (const message of [prepare(ballot(1)), accept(ballot(1), cellOf('x', ballot(1)))]) {
       const effects: AcceptorEffect[] = [];
       stepAcceptor(newAcceptor(true), message, effects);
@@ -185,7 +185,7 @@ describe('an acceptor', () => {
 describe('the choice of a quorum', () => {
   const [x, y] = [cellOf('x', ballot(3)), cellOf('y', ballot(2))];
 
-  it('is none when nothing was accepted, or fast values differ, or one member has none', () => {
+  it('is empty if nothing was accepted, if fast values differ, or if a member lacks the fast value', () => {
     assert.equal(choice([NOTHING_HELD, NOTHING_HELD]), null);
     assert.equal(choice([fast(3, x), fast(2, y)]), null);
     assert.equal(choice([fast(3, x), NOTHING_HELD]), null);
@@ -195,12 +195,12 @@ describe('the choice of a quorum', () => {
     assert.deepEqual(choice([fast(3, x), fast(3, x)]), { fast: true, acceptedAt: ballot(3), cell: x });
   });
 
-  it('is the highest classic acceptance, whatever fast ones are above it', () => {
+  it('is the highest classic acceptance, even if a fast acceptance has a higher ballot', () => {
     assert.equal(choice([fast(9, x), classic(2, y)])?.cell, y);
     assert.equal(choice([classic(2, y), classic(3, x)])?.cell, x);
   });
 
-  it('is known chosen by a quorum of classic acceptances, all fast ones, or a hint, of this epoch', () => {
+  it('is known to be chosen from a hint, a classic quorum or unanimous fast acceptances in this epoch', () => {
     const config = configOf(3);
     const known = (replies: Holding[]): boolean => knownChosen(choice(replies), replies, config);
     assert.equal(known([classic(3, x), classic(3, x)]), true);
@@ -213,7 +213,7 @@ describe('the choice of a quorum', () => {
 });
 
 describe('a plain read', () => {
-  it('answers none and known cells, and leaves everything else to a classic attempt', () => {
+  it('completes if nothing is chosen or the cell is known to be chosen, and is unsettled otherwise', () => {
     const config = configOf(3);
     const x = cellOf('x', ballot(3));
     assert.deepEqual(decideRead([NOTHING_HELD], config), { kind: 'unsettled' });
@@ -223,7 +223,7 @@ describe('a plain read', () => {
     assert.deepEqual(decideRead([classic(3, EMPTY), NOTHING_HELD], config), { kind: 'unsettled' });
   });
 
-  it('does not trust the hint of one member when another may have forgotten the key since', () => {
+  it('does not trust the hint of one member if another member may have purged the key since', () => {
     const config = configOf(3);
     const x = cellOf('x', ballot(3));
     const known = classic(3, x, { chosen: true });
@@ -253,20 +253,20 @@ describe('the decision of a proposer', () => {
   };
   const offer = { ballot: ballot(5), result: 'mine' };
 
-  it('a first attempt writes its own value when nothing is there', () => {
+  it('a first attempt writes its own value if the key is empty', () => {
     const decision = decide(put(), [promised(NOTHING_HELD), promised(NOTHING_HELD)], config);
     assert.ok(decision.kind === 'write' && decision.own);
     assert.deepEqual(historyOf(decision.cell), [ballot(99)]);
   });
 
-  it('what is there and known is answered, what is there and not known is written first', () => {
+  it('an existing value is returned if it is known to be chosen, and is written back first otherwise', () => {
     const x = cellOf('x', ballot(3));
     assert.equal(decide(put(), [promised(classic(3, x)), promised(classic(3, x))], config).kind, 'done');
     const decision = decide(put(), [promised(classic(3, x)), promised(NOTHING_HELD)], config);
     assert.ok(decision.kind === 'write' && !decision.own && decision.cell === x);
   });
 
-  it('a retry that finds its ballot in the history answers ok, also below later changes and erasure', () => {
+  it('a retry that finds its ballot in the history succeeds, even after later changes or an erasure', () => {
     const mine = cellOf('mine', ballot(5));
     const found = decide(put([offer]), [promised(classic(5, mine)), promised(classic(5, mine))], config);
     assert.ok(found.kind === 'write' && found.outcome.kind === 'ok' && found.outcome.result === 'mine');
@@ -281,7 +281,7 @@ describe('the decision of a proposer', () => {
     assert.ok(change.kind === 'write' && change.outcome.kind === 'applied');
   });
 
-  it('a retry whose ballot may have fallen out of the history, or been forgotten, is unknown', () => {
+  it('a retry has an unknown outcome if its ballot may have been dropped from the history or purged', () => {
     let cell = cellOf('x', ballot(6));
     for (let r = 7; r < 7 + HISTORY_MAX; r++) cell = makeCell({ live: true, value: r, bind: null }, cell, ballot(r));
     assert.deepEqual(cell.historyCut, ballot(6));
@@ -292,7 +292,7 @@ describe('the decision of a proposer', () => {
     assert.deepEqual(forgotten, { kind: 'done', outcome: { kind: 'unknown' } });
   });
 
-  it('a retry is told what became of its ballot however many changes of others came between', () => {
+  it('a retry learns whether its ballot was applied, however many changes other proposers made since', () => {
     const overwritten = (before: Cell): Cell => {
       let cell = before;
       for (let r = 7; r < 7 + 3 * HISTORY_MAX; r++)
@@ -306,7 +306,8 @@ describe('the decision of a proposer', () => {
     const earlier = cellOf('x', ballot(4));
     const applied = retry(makeCell({ live: true, value: 'mine', bind: null }, earlier, ballot(5)));
     assert.ok(applied.kind === 'done' && applied.outcome.kind === 'applied');
-    // or it has never changed the key: a new one, or one that many have changed long ago
+    // In the remaining cases the offer was not applied. They include a new key, and a key that many proposers changed
+    // long ago.
     let old = cellOf('x', ballot(1, 10));
     for (let p = 11; p < 40; p++) old = makeCell({ live: true, value: p, bind: null }, old, ballot(1, p));
     for (const before of [earlier, cellOf('x', ballot(6, 2)), old]) {
@@ -315,7 +316,7 @@ describe('the decision of a proposer', () => {
     }
   });
 
-  it('a retry answers without writing only when nothing of its own can still win', () => {
+  it('a retry completes without writing only if none of its earlier offers can still be chosen', () => {
     const x = cellOf('x', ballot(3));
     const low = decide(put([offer]), [promised(classic(3, x)), promised(classic(3, x))], config);
     assert.equal(low.kind, 'write');
@@ -329,7 +330,7 @@ describe('the decision of a proposer', () => {
     );
   });
 
-  it('an erase needs the own observations of a quorum, and gives the cell to members that lack it', () => {
+  it('an erase needs observations from a quorum, and writes the cell to members that lack it', () => {
     const v = ballot(3);
     const x = makeCell({ live: true, value: 'x', bind: { pid: null, node: 'n', key: null, until: null } }, null, v);
     const seen = v;
@@ -346,7 +347,7 @@ describe('the decision of a proposer', () => {
     assert.equal(decide(erase, stale, config).kind, 'done');
   });
 
-  it('a collect buries what is not live under an empty cell, and gives up on a live one', () => {
+  it('a collect writes a tombstone for a key that is not live, and is abandoned for a live key', () => {
     const collect: Deciding = { ...put(), kind: 'collect' };
     assert.equal(decide(collect, [promised(NOTHING_HELD), promised(NOTHING_HELD)], config).kind, 'write');
     const x = cellOf('x', ballot(3));
@@ -358,7 +359,7 @@ describe('the decision of a proposer', () => {
 });
 
 describe('a proposer', () => {
-  it('does not count a member that took a fast value where none was offered', () => {
+  it('ignores a reply that claims a fast acceptance if it offered no fast value', () => {
     const proposer = createProposer(1);
     Object.assign(proposer, { config: configOf(3), connected: 0b111 });
     const change = createChange('k', () => ({ draft: null, result: null }));

@@ -1,6 +1,6 @@
 /**
- * A few members and proposers without time or randomness: messages wait in order until a test delivers, holds back
- * or drops them. For tests on the public step functions.
+ * A deterministic cluster of acceptors and proposers for tests of the step functions. Messages stay in a queue until
+ * the test delivers or drops them, and time advances only on request.
  */
 import { firstConfig } from '../../../kv/membership/config.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
@@ -26,19 +26,19 @@ export function configOf(size: number, epoch = 1): ClusterConfig {
   return { ...firstConfig('c', size, members, 'memory'), epoch };
 }
 
-/** Proposer i lives on member i; it has the id 10 * (i + 1). */
+/** Proposer i runs on member i and has the id 10 * (i + 1). */
 export class SmallCluster {
   config: ClusterConfig;
   readonly acceptors: Acceptor[] = [];
   readonly proposers: Proposer[] = [];
   readonly outcomes: Map<Operation, Outcome> = new Map();
-  /** Configurations that members told a proposer of, and epochs of members that have to be told. */
+  /** The newer configurations that proposers have learned from members. */
   readonly adopted: Config[] = [];
   inFlight: InFlight[] = [];
-  /** Messages between different nodes, hints (Chosen, Forget) counted apart. */
+  /** The number of messages between different nodes. Hints are counted separately in `hints`. */
   messages = 0;
   hints = 0;
-  /** The same messages by the proposer that asked or was answered. */
+  /** The same count as `messages`, by the proposer that sent the request or received the reply. */
   messagesOf: number[] = [];
   nowMs = 0;
 
@@ -57,14 +57,14 @@ export class SmallCluster {
   }
 
   start(proposer: number, operation: Operation): Operation {
-    // The clock is one per node: its acceptor's and its proposer's.
+    // The acceptor and the proposer of a node share one logical clock.
     const own = this.proposers[proposer] as Proposer;
     own.clock = Math.max(own.clock, (this.acceptors[proposer] as Acceptor).clock);
     this.#propose(proposer, (out) => startOperation(this.proposers[proposer] as Proposer, operation, this.nowMs, out));
     return operation;
   }
 
-  /** Runs an operation to its end while everything is delivered in order, and a read has its back-off. */
+  /** Runs an operation to completion by delivering all messages in order. A read also gets one backoff. */
   finish(proposer: number, operation: Operation): Outcome {
     this.start(proposer, operation);
     this.deliverAll();
@@ -75,7 +75,7 @@ export class SmallCluster {
     return this.outcomeOf(operation);
   }
 
-  /** Lets one that has begun make further attempts, until it ends. */
+  /** Lets a started operation make further attempts until it completes. */
   retry(proposer: number, operation: Operation): Outcome {
     for (let i = 0; i < 10 && !this.outcomes.has(operation); i++) {
       this.pass(proposer, operation.wakeAtMs - this.nowMs);
@@ -90,7 +90,7 @@ export class SmallCluster {
     return outcome;
   }
 
-  /** Delivers the oldest message that fits; false when there is none. */
+  /** Delivers the oldest matching message. Returns false if no message matches. */
   deliverOne(fits: (m: InFlight) => boolean = () => true): boolean {
     const at = this.inFlight.findIndex(fits);
     if (at < 0) return false;
@@ -116,7 +116,7 @@ export class SmallCluster {
     this.inFlight = this.inFlight.filter((m) => !fits(m));
   }
 
-  /** Lets time pass for one proposer: back-offs end, and waits for the slowest. */
+  /** Advances time for one proposer, which ends its backoffs and its waits for slow members. */
   pass(proposer: number, ms: number): void {
     this.nowMs += ms;
     this.#propose(proposer, (out) => stepTime(this.proposers[proposer] as Proposer, this.nowMs, out));
@@ -149,13 +149,13 @@ export class SmallCluster {
   }
 }
 
-/** The value of an answer, for tests that know it is one. */
+/** Returns the result of a successful outcome, and throws for any other outcome. */
 export function resultOf(outcome: Outcome): unknown {
-  if (outcome.kind !== 'ok') throw new Error(`answered ${outcome.kind}`);
+  if (outcome.kind !== 'ok') throw new Error(`Expected the outcome ok, but got ${outcome.kind}.`);
   return outcome.result;
 }
 
-/** To the text at the key `k`. */
+/** Creates a change that appends a letter to the string at the key `k`. */
 export function append(letter: string): Operation {
   return createChange('k', (cell) => ({
     draft: { live: true, value: ((cell?.value ?? '') as string) + letter, bind: null },

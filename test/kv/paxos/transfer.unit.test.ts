@@ -1,4 +1,7 @@
-/** Who votes, who is a source, and what a merge keeps (PROTOCOL.md, 7). The races are in test/sim/directed. */
+/**
+ * Tests which members vote, which are sources, and what a state transfer keeps (PROTOCOL.md, 7). The races are tested
+ * in test/sim/directed.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { forcedConfig, nextConfig, type Step } from '../../../kv/membership/config.ts';
@@ -18,7 +21,10 @@ const forced = (count: number): ClusterConfig => forcedConfig(configOf(3), confi
 const ballot = (round: number): Ballot => ({ epoch: 1, round, proposer: 1 });
 const stateOf = ({ floor, keys }: Acceptor): SourceState => ({ floor, entries: [...keys] });
 
-/** A member of the first configuration that has accepted each key's round as its value. */
+/**
+ * Creates a member of the first configuration that has accepted each key in the given round, with that round as its
+ * value.
+ */
 function holding(rounds: Record<string, number>, isFast = false): Acceptor {
   const acceptor = createAcceptor({ name: 'n0', id: 'r0' }, false);
   adopt(acceptor, configOf(3), 1);
@@ -50,14 +56,14 @@ describe('a member', () => {
     assert.ok(mayVote(after(remove('r2'), remove('r1')), { id: 'r0', syncedEpoch: 2 }));
   });
 
-  it('does not vote when it is new, removed, or has not merged after a reset', () => {
+  it('does not vote if it is new, was removed, or has not finished its state transfer after a reset', () => {
     assert.ok(!mayVote(after(REPLACE), { id: JOINER.id, syncedEpoch: 0 }));
     assert.ok(!mayVote(after(remove('r0')), initial));
     assert.ok(!mayVote(forced(2), initial));
   });
 });
 
-describe('the sources', () => {
+describe('the sources of a state transfer', () => {
   function select(config: Config, syncedEpochs: Record<string, number>): string[] | undefined {
     const candidates = Object.entries(syncedEpochs).map(([id, syncedEpoch]) => ({ id, syncedEpoch }));
     return selectSources(config, candidates)?.map(({ id }) => id);
@@ -79,8 +85,8 @@ describe('the sources', () => {
   });
 });
 
-describe('a merge', () => {
-  it('takes the highest acceptance of each key and the highest floor, and returns the keys that changed', () => {
+describe('a state transfer', () => {
+  it('takes the highest acceptance of each key and the highest low-water mark, and returns the keys that changed', () => {
     const own = holding({ kept: 5, older: 1 });
     const sources = [holding({ kept: 4, older: 2, missing: 7 }), holding({ older: 3 })].map(stateOf);
     const changed = merge(own, after(remove('r2')), [...sources, { floor: ballot(6), entries: [] }]);
@@ -103,7 +109,7 @@ describe('a merge', () => {
   });
 });
 
-describe('the retry of a change after a merge', () => {
+describe('the retry of a change after a state transfer', () => {
   function moveTo(cluster: SmallCluster, config: ClusterConfig): void {
     const { acceptors, proposers } = cluster;
     const sources = acceptors.filter(({ me }) => hasMember(config, me.id)).map(stateOf);
@@ -120,7 +126,7 @@ describe('the retry of a change after a merge', () => {
     cluster.drop(isLost);
   }
 
-  /** A change that these members accept. Its proposer gets none of their replies. */
+  /** Starts a change that the given members accept. Its proposer receives none of their replies. */
   function unanswered(cluster: SmallCluster, accepting: readonly number[]): Operation {
     const change = cluster.start(2, append('a'));
     deliverBut(

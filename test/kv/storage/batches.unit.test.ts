@@ -1,3 +1,4 @@
+/** Tests how the batches of a log file are read, and how a torn write is distinguished from corruption. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { frameOf, readBatches, type End } from '../../../kv/storage/batches.ts';

@@ -1,3 +1,4 @@
+/** Tests the creation of the cookie file, and the checks of its owner and permissions. */
 import assert from 'node:assert/strict';
 import {
   chmodSync,
@@ -42,21 +43,21 @@ test('a cookie that others can read or write, or that is empty, is refused', asy
   }
 });
 
-test('a cookie that is a link is refused', async (t) => {
+test('a cookie file that is a symbolic link is refused', async (t) => {
   const directory = temporaryDirectory(t);
   writeFileSync(join(directory, 'planted'), 'planted', { mode: 0o600 });
   symlinkSync('planted', join(directory, 'cookie'));
   await assertRefused(directory, 'cookie_behind_link');
 });
 
-test('the cookie of another user is refused', { skip: skipWithoutOtherOwners() }, async (t) => {
+test('a cookie file that another user owns is refused', { skip: skipWithoutOtherOwners() }, async (t) => {
   const directory = temporaryDirectory(t);
   await ensureCookie(directory);
   chownSync(join(directory, 'cookie'), 12_345, 12_345);
   await assertRefused(directory, 'cookie_of_other_user');
 });
 
-test("a cookie behind another user's link is refused", { skip: skipWithoutOtherOwners() }, async (t) => {
+test("a cookie file behind another user's symbolic link is refused", { skip: skipWithoutOtherOwners() }, async (t) => {
   const root = temporaryDirectory(t);
   mkdirSync(join(root, 'real', 'state'), { recursive: true });
   symlinkSync('real', join(root, 'planted'));

@@ -1,4 +1,4 @@
-/** The hard state in a real directory, and resetting that directory. */
+/** Tests the hard state in a real directory, and resetting that directory. */
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -24,7 +24,7 @@ async function load(path: string): Promise<HardState | null> {
   return directory.load().finally(() => directory.close());
 }
 
-/** The directory of a stopped member, with one table file. */
+/** Creates the directory of a stopped member, with one table file. */
 async function usedDirectory(t: TestContext): Promise<string> {
   const path = join(temporaryDirectory(t), 'n1');
   const directory = await DataDirectory.open(path, realEnv);
@@ -63,7 +63,7 @@ test('nothing is saved to the empty mount point of a directory that has been unm
   await directory.close();
 });
 
-test('an open log fails once its path leads to a copy', async (t) => {
+test('a write to an open log fails after the file at its path has been replaced', async (t) => {
   const path = temporaryDirectory(t);
   const log = await openFolder(path, () => 0).create('log', true);
   t.after(() => log.close());

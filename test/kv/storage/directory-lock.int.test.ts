@@ -1,4 +1,4 @@
-/** One OS process at a time holds the lock of a directory. */
+/** Tests that only one OS process at a time holds the lock of a directory. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdir, readdir, rename, writeFile } from 'node:fs/promises';

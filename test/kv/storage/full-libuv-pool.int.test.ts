@@ -1,4 +1,7 @@
-/** The application can fill libuv's thread pool, for example with a burst of `crypto.pbkdf2` calls. */
+/**
+ * Tests that the store keeps working while the application saturates libuv's thread pool, for example with
+ * `crypto.pbkdf2`.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createFifo } from '../../kit/fifo.ts';

@@ -1,4 +1,4 @@
-/** Real OS processes on real file systems that lose power, fail to sync and fill up. */
+/** Tests real OS processes on real file systems that lose power, fail to sync and fill up. */
 import assert from 'node:assert/strict';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +27,9 @@ async function put(node: NodeProgram, key: string, value = key): Promise<boolean
   return isDeepStrictEqual(result, { ok: true, value });
 }
 
-/** Puts keys through all nodes, and kills them all after that many acknowledgements. Returns the acknowledged keys. */
+/**
+ * Puts keys through all nodes, and kills the nodes after `killAfter` acknowledgments. Returns the acknowledged keys.
+ */
 async function putUntilKilled(nodes: readonly NodeProgram[], prefix: string, killAfter: number): Promise<string[]> {
   const acknowledged: string[] = [];
   const write = async (node: NodeProgram, name: string): Promise<void> => {
@@ -89,7 +91,7 @@ test('acknowledged keys survive a failed sync, a restart and a reboot', { skip: 
 });
 
 test(
-  'a member on a full disk reports it, and votes again when there is room',
+  'a member with a full disk reports disk_failed, and votes again when space is freed',
   { skip: skipWithoutMounts() },
   async (t) => {
     const disk = mountDisk('2m');

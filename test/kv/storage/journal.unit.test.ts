@@ -1,4 +1,4 @@
-/** Group commit, compaction and the end of the log after an error. */
+/** Tests group commit, compaction, and how the log closes after an error. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasCode, type Folder } from '../../../runtime/index.ts';
@@ -15,7 +15,7 @@ test('writes to several buckets in one turn share one sync', async () => {
   assert.equal(member.disk.syncs - before, 1);
 });
 
-test('disk use stays proportional to the live data, also when each log batch is large', async () => {
+test('disk use stays proportional to the live data, even if each log batch is large', async () => {
   const [keys, valueBytes] = [400, 50_000];
   const member = await StoredMember.create({ wasteBytesMin: 1000 });
   let peak = 0;
@@ -40,7 +40,7 @@ test('new keys are written only once, and the space of purged keys is freed', as
   await until(() => member.disk.bytes < 20_000);
 });
 
-test('a compaction keeps the checkpoint of an idle table, and removes that of a destroyed table', async () => {
+test('a compaction keeps the checkpoint of an idle table, and removes the checkpoint of a destroyed table', async () => {
   const member = await StoredMember.create();
   for (const bucket of ['idle', 'second', 'first']) member.set(bucket, 'key', bucket);
   member.destroy('first');

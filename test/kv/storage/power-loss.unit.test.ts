@@ -1,6 +1,7 @@
 /**
- * A member writes, purges and destroys at random while its log is compacted. Syncs fail, and it is killed or loses
- * power at any moment, also during a recovery. Each recovery must find everything that was acknowledged.
+ * A randomized crash test. A member writes, purges and destroys tables while its log is compacted. Syncs fail, and the
+ * member is killed or loses power at any moment, even during a recovery. Each recovery must find everything that was
+ * acknowledged.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-/** Recovery accepts a torn last write, and reports every other loss as damage. */
+/** Tests that recovery accepts a torn last write, and reports every other loss as damage. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
@@ -55,7 +55,7 @@ test('an incomplete last batch is damage if it had been synced', async () => {
   await assert.rejects(member.recover(), { code: 'state_damaged' });
 });
 
-test('a torn last batch is dropped, also at later recoveries', async () => {
+test('a torn last batch is dropped, and stays dropped in later recoveries', async () => {
   const member = await stoppedMember();
   await member.recover();
   await member.synced();
@@ -87,7 +87,7 @@ test('a batch whose sync failed survives a power loss once a recovery has read i
 });
 
 for (const source of ['the log', 'a checkpoint']) {
-  test(`entries, chosen flags and the floor are recovered from ${source}`, async () => {
+  test(`entries, chosen flags and the low-water mark are recovered from ${source}`, async () => {
     const member = await StoredMember.create();
     const table = member.table('bucket');
     const ballot = member.set('bucket', 'chosen', 'a');

@@ -1,4 +1,4 @@
-/** Members of a running cluster whose disks fail or whose files are damaged. */
+/** Tests members of a running cluster whose disks fail or whose files are damaged. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Quorate } from '../../../kv/index.ts';

@@ -20,7 +20,7 @@ const me = { id: 'id', name: 'n1@host' };
 export interface MemberOptions {
   readonly seed?: number;
   readonly wasteBytesMin?: number;
-  /** Changes how the storage sees the disk. */
+  /** Wraps the directory that the storage uses, for example to inject a fault. */
   readonly wrap?: (folder: Folder) => Folder;
 }
 
@@ -29,7 +29,7 @@ export class StoredMember {
   readonly disk: FaultyDisk;
   readonly errors: unknown[] = [];
   storage!: Storage;
-  /** It increases with each change. */
+  /** The round of the latest change. */
   round = 0;
   /** While this is false, a hanging disk is never detected. */
   hasTimeouts = false;

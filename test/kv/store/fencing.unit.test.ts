@@ -1,4 +1,4 @@
-/** Fenced writes: a paused holder cannot overwrite what its successor wrote, on the bucket's thread or any other. */
+/** Tests that fenced writes keep a paused holder from overwriting its successor's writes, from any thread. */
 import assert from 'node:assert/strict';
 import { describe, mock, test } from 'node:test';
 import { CASPaxos, kv, PaxosKV, Paxtor, withLock, type Hold, type StoreError } from '../../../kv/index.ts';
@@ -90,7 +90,7 @@ for (const way of ['here', 'elsewhere'] as const) {
       });
     }
 
-    test('is shut out by fence before its successor has written, also from a missing key', async () => {
+    test('is refused after its successor has fenced a key without writing it, even if the key does not exist', async () => {
       const [there, fresh] = [newKey(), newKey()];
       await kv.set(there, 'before');
       await going(way, () =>

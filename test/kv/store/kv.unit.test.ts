@@ -1,4 +1,6 @@
-/** The `ttlMs` option, `kv.list` and `kv.watch`. The other functions of `kv` are tested in registers.unit.test.ts. */
+/**
+ * Tests the `ttlMs` option, `kv.list` and `kv.watch`. The other functions of `kv` are tested in registers.unit.test.ts.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, kv, PaxosKV, Versions, waitForBucket, type KvEntry, type WriteOptions } from '../../../kv/index.ts';
@@ -92,7 +94,7 @@ test('list selects by prefix and bucket, and stops at the limit', () =>
     }),
   ));
 
-test('keys that are deleted during a listing are skipped and do not count towards the limit', () =>
+test('keys that are deleted during a listing are skipped and do not count toward the limit', () =>
   simulate(OPTIONS, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await setAll(numbered(100));

@@ -1,3 +1,4 @@
+/** Tests the write-once API `PaxosKV`: puts, gets, lifetimes and listings. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosKV, type PutOptions, type StoreError } from '../../../kv/index.ts';
@@ -32,7 +33,7 @@ async function put(key: unknown, value: unknown, options: PutOptions): Promise<v
   assertAnswer(await PaxosKV.put(key, value, options), { ok: true, value });
 }
 
-test('the first put wins, whoever puts, and everybody gets that value', async () => {
+test('the first of several concurrent puts wins, and every caller gets its value', async () => {
   const key = newKey();
   const answers = await Promise.all([1, 2, 3, 1, 2, 3].map((n, i) => on(n, () => PaxosKV.put(key, i))));
   const values = new Set(answers.map((a) => (a.ok ? a.value : a.error)));
@@ -40,7 +41,7 @@ test('the first put wins, whoever puts, and everybody gets that value', async ()
   for (const n of [1, 2, 3]) assert.deepEqual(await on(n, () => PaxosKV.get(key)), answers[0]);
 });
 
-test('many keys put at once from all nodes are all there', async () => {
+test('many keys that all nodes put concurrently have the same value on every node', async () => {
   const puts = Array.from({ length: 600 }, (_, i) =>
     on(1 + (i % 3), () => PaxosKV.put(tuple(atom('many'), i % 200), i)),
   );
@@ -52,7 +53,7 @@ test('many keys put at once from all nodes are all there', async () => {
   }
 });
 
-test('keys and values are any terms, equal keys are one key, and nobody shares what was put', async () => {
+test('keys and values can be any terms, equal keys are the same key, and values are copied', async () => {
   const key = newKey();
   const value = {
     list: [1, 'two', tuple(atom('three'), 3n)],
@@ -70,7 +71,7 @@ test('keys and values are any terms, equal keys are one key, and nobody shares w
   assert.equal(again.ok && (again.value as typeof value).list.length, 3);
 });
 
-test('bytes are another key than the string that they spell, and come back as bytes', async () => {
+test('a byte array is a different key from the string that it encodes, and is listed as bytes', async () => {
   const text = newKey();
   const bytes = new TextEncoder().encode(text);
   await put(text, 'text', {});
@@ -100,12 +101,12 @@ test('a key that is bound to self() is deleted when that process exits', async (
   await gone(key);
 });
 
-test('a get of nothing says not_found, or the default', async () => {
+test('a get of a missing key returns not_found, or the default if one is given', async () => {
   assertAnswer(await PaxosKV.get(newKey()), NOT_FOUND);
   assertAnswer(await PaxosKV.get(newKey(), { default: undefined }), { ok: true, value: undefined });
 });
 
-test('what cannot be stored is an invalid_value that names the place, and nothing is stored', async () => {
+test('an invalid key, value or option returns invalid_value with its path, and nothing is stored', async () => {
   const key = newKey();
   const refused = async (path: string, call: Promise<unknown>): Promise<void> => {
     const { ok, error, path: found } = (await call) as { ok: boolean; error: string; path: string };
@@ -134,11 +135,11 @@ test('what cannot be stored is an invalid_value that names the place, and nothin
   assertAnswer(await PaxosKV.get(key), NOT_FOUND);
 });
 
-test('a bucket that this node does not run is no_bucket', async () => {
+test('a put to a bucket that does not run on this node returns no_bucket', async () => {
   assertAnswer(await PaxosKV.put(newKey(), 1, { bucket: 'Elsewhere' }), { ok: false, error: 'no_bucket' });
 });
 
-test('a key lives as long as the process it is bound to, and its next life is a new one', async () => {
+test('a key is erased when the process that it is bound to exits, and can then be put again', async () => {
   const key = newKey();
   const owner = cluster.nodes[1].node;
   const pid = owner.spawn(async (self) => void (await self.receive()));
@@ -152,7 +153,7 @@ test('a key lives as long as the process it is bound to, and its next life is a 
   assertAnswer(await on(2, () => PaxosKV.get(key)), { ok: true, value: 'second' });
 });
 
-test('a key bound to a dead process is decided and erased at once', async () => {
+test('a put that is bound to a dead process succeeds, and the key is erased at once', async () => {
   const key = newKey();
   const { node } = cluster.nodes[0];
   const pid = node.spawn(() => undefined);
@@ -161,7 +162,7 @@ test('a key bound to a dead process is decided and erased at once', async () => 
   await gone(key);
 });
 
-test('a key lives until a given time', async () => {
+test('a key expires at the time given by until', async () => {
   const [key, past] = [newKey(), newKey()];
   const until = PaxosKV.now() + 400;
   await put(key, 1, { until });
@@ -169,10 +170,10 @@ test('a key lives until a given time', async () => {
   assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
   await gone(past);
   await gone(key);
-  assert.ok(PaxosKV.now() >= until, 'not before its time');
+  assert.ok(PaxosKV.now() >= until, 'the key expired too early');
 });
 
-test('a key goes with the key it is bound to, and so on down', async () => {
+test('erasing a key also erases the keys that are bound to it, recursively', async () => {
   const [parent, child, grandchild] = [newKey(), newKey(), newKey()];
   const { node } = cluster.nodes[0];
   const pid = node.spawn(async (self) => void (await self.receive()));
@@ -185,14 +186,14 @@ test('a key goes with the key it is bound to, and so on down', async () => {
   await gone(child);
 });
 
-test('a key lives as long as its node is connected', async () => {
+test('a key that is bound to a node exists while that node is connected', async () => {
   const key = newKey();
   await put(key, 1, { node: nameAtom(cluster.name(3)) });
   assertAnswer(await PaxosKV.node(key), { ok: true, value: cluster.name(3) });
   assertAnswer(await on(3, () => PaxosKV.get(key)), { ok: true, value: 1 });
 });
 
-test('one broken connection erases nothing: it takes the observations of a majority', async () => {
+test('one broken connection erases no key, because an erasure needs the observations of a majority', async () => {
   const key = newKey();
   const [a, b] = cluster.nodes;
   const pid = b.node.spawn(async (self) => void (await self.receive()));
@@ -203,9 +204,9 @@ test('one broken connection erases nothing: it takes the observations of a major
     await a.node.disconnect(cluster.name(2));
     hasSeen = nameAtom('noconnection') === (await self.receive(isSeen, { timeoutMs: 5000 })).reason;
   });
-  assert.ok(hasSeen, 'node 1 saw the process go');
+  assert.ok(hasSeen, 'node 1 received a DOWN message for the process');
   await settled(...cluster.nodes);
-  // longer than node 1 waits before it tries to erase
+  // This is longer than node 1 waits before it tries to erase the key.
   const end = performance.now() + 400;
   while (performance.now() < end) {
     for (const n of [1, 2, 3]) assertAnswer(await on(n, () => PaxosKV.get(key)), { ok: true, value: 'stays' });
@@ -214,13 +215,13 @@ test('one broken connection erases nothing: it takes the observations of a major
   await gone(key);
 });
 
-test('a key bound to a node that is not there is decided and erased at once', async () => {
+test('a put that is bound to an absent node succeeds, and the key is erased at once', async () => {
   const key = newKey();
   await put(key, 1, { node: 'ghost@127.0.0.1' });
   await gone(key);
 });
 
-test('lifetimes combine: the first that ends takes the key', async () => {
+test('a key with several lifetimes is erased when the first of them ends', async () => {
   const key = newKey();
   const { node } = cluster.nodes[0];
   const pid = node.spawn(async (self) => void (await self.receive()));
@@ -229,7 +230,7 @@ test('lifetimes combine: the first that ends takes the key', async () => {
   await gone(key);
 });
 
-test('keys lists the live keys of all members once, without those that were erased', async () => {
+test('keys lists each live key once, and omits erased keys', async () => {
   const [kept, lost] = [tuple(atom('kept'), 1), newKey()];
   await put(kept, 1, {});
   await put(lost, 1, { until: PaxosKV.now() });
@@ -241,7 +242,7 @@ test('keys lists the live keys of all members once, without those that were eras
   assert.equal(strict.ok && strict.value.length, keys.length);
 });
 
-test('scan gives as many keys as there are, each once, with a prefix and up to a limit; keys the same at once', async () => {
+test('scan and keys return each of thousands of keys once, and support a prefix and a limit', async () => {
   const prefix = `${newKey()}:`;
   const all = Array.from({ length: 9000 }, (_, i) => `${prefix}${i}`);
   await Promise.all(all.map((key) => PaxosKV.put(key, 1)));

@@ -1,6 +1,6 @@
 /**
- * Registers that change: CASPaxos, last write wins, compare and set; on the bucket's thread and by swaps from another
- * one.
+ * Tests mutable registers: CASPaxos, last write wins and compare-and-set. Each runs on the bucket's thread (`here`) and
+ * as it would on another thread (`elsewhere`), where changes use compare-and-swap.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -29,7 +29,7 @@ function invalidAt(path: string): (error: unknown) => boolean {
 }
 
 for (const way of ways) {
-  test(`a change gets the present value, null at first, and its query the new one (${way})`, async () => {
+  test(`a change function gets the current value or null, and the query gets the new value (${way})`, async () => {
     const key = newKey();
     await going(way, async () => {
       assert.deepEqual(await CASPaxos.changeQuery<number>(key, add, same), 1);
@@ -40,7 +40,7 @@ for (const way of ways) {
     assertAnswer(await PaxosKV.get(key), { ok: true, value: 2 });
   });
 
-  test(`changes made at once on all nodes are made once each, and each is told its own result (${way})`, async () => {
+  test(`concurrent changes on all nodes are each applied once and return their own results (${way})`, async () => {
     const key = newKey();
     const results = await going(way, () =>
       Promise.allSettled(
@@ -49,17 +49,17 @@ for (const way of ways) {
     );
     const told = results.flatMap((r) => (r.status === 'fulfilled' ? [r.value] : []));
     const unknown = results.filter((r) => r.status === 'rejected' && hasCode(r.reason, 'unknown')).length;
-    assert.equal(new Set(told).size, told.length, 'no result twice');
+    assert.equal(new Set(told).size, told.length, 'two changes returned the same result');
     assert.equal(told.length + unknown, 30);
     const last = await PaxosKV.get<number>(key);
     assert.ok(
       last.ok && last.value >= told.length && last.value <= 30,
-      `${told.length} told, at ${JSON.stringify(last)}`,
+      `${told.length} changes were confirmed, but the key is ${JSON.stringify(last)}`,
     );
-    assert.ok(told.length >= 10, `${unknown} slept through more changes than a cell remembers`);
+    assert.ok(told.length >= 10, `${unknown} changes had an unknown outcome`);
   });
 
-  test(`changes are made once each while proposers are killed under them (${way})`, async () => {
+  test(`changes are applied at most once while proposers are killed (${way})`, async () => {
     const key = newKey();
     let isOver = false;
     const results: (number | 'unknown')[] = [];
@@ -86,12 +86,12 @@ for (const way of ways) {
       await Promise.all(clients);
     });
     const told = results.filter((one) => one !== 'unknown');
-    assert.equal(new Set(told).size, told.length, 'no change twice');
+    assert.equal(new Set(told).size, told.length, 'two changes returned the same result');
     const last = await PaxosKV.get<number>(key);
     assert.ok(last.ok && last.value >= told.length && last.value <= results.length);
   });
 
-  test(`what a change throws rejects as it is, and nothing is written (${way})`, async () => {
+  test(`an error from a change function is rethrown unchanged, and nothing is written (${way})`, async () => {
     const [key, fresh] = [newKey(), newKey()];
     const thrown = new RangeError('no');
     const refuse = (): never => {
@@ -106,7 +106,7 @@ for (const way of ways) {
     assertAnswer(await PaxosKV.get(fresh), { ok: false, error: 'not_found' });
   });
 
-  test(`a change cannot reach the stored value: it gets a copy, and what it gives is copied (${way})`, async () => {
+  test(`a change function cannot mutate the stored value, because its argument and result are copied (${way})`, async () => {
     const key = newKey();
     const kept: string[] = ['a'];
     await going(way, async () => {
@@ -114,14 +114,14 @@ for (const way of ways) {
       kept.push('later');
       const seen = await CASPaxos.changeQuery<string[]>(key, same, (list) => list);
       seen?.push('mine');
-      // a list changed in place and given back is a change
+      // Mutating the argument and returning it counts as a change.
       const inPlace = (list: string[] | null): string[] => (list?.push('b'), list ?? []);
       await CASPaxos.changeQuery<string[]>(key, inPlace, same);
     });
     assertAnswer(await PaxosKV.get(key), { ok: true, value: ['a', 'b'] });
   });
 
-  test(`null is nothing: left alone it creates nothing, over a value it ends the register; undefined and promises are refused (${way})`, async () => {
+  test(`a change to null deletes a register or creates nothing, and undefined and promises are refused (${way})`, async () => {
     const [key, fresh] = [newKey(), newKey()];
     await going(way, async () => {
       assert.equal(await CASPaxos.changeQuery(fresh, same, same), null);
@@ -140,7 +140,7 @@ for (const way of ways) {
     assert.equal(await CASPaxos.changeQuery(nothing, same, same), undefined);
   });
 
-  test(`a key that was put never changes, and a register is not put over; reading reads both (${way})`, async () => {
+  test(`a write-once key cannot be changed and a register cannot be put, but both can be read (${way})`, async () => {
     const [once, register] = [newKey(), newKey()];
     await PaxosKV.put(once, 1);
     await going(way, async () => {
@@ -158,7 +158,7 @@ for (const way of ways) {
     });
   });
 
-  test(`a register ends with what it was bound to, and keeps that when it is changed (${way})`, async () => {
+  test(`a register keeps its lifetime when it is changed, and is erased when the lifetime ends (${way})`, async () => {
     const key = newKey();
     const owner = cluster.nodes[0].node;
     const pid = owner.spawn(async (self) => void (await self.receive()));
@@ -173,7 +173,7 @@ for (const way of ways) {
     });
   });
 
-  test(`a lifetime is replaced, and what ended before does not end the register any more (${way})`, async () => {
+  test(`touch replaces a lifetime, and the end of the old lifetime no longer erases the register (${way})`, async () => {
     const key = newKey();
     const { node } = cluster.nodes[0];
     const [old, next] = [1, 2].map(() => node.spawn(async (self) => void (await self.receive()))) as [Pid, Pid];
@@ -195,7 +195,7 @@ for (const way of ways) {
     });
   });
 
-  test(`the last write wins, and every write is answered with its value (${way})`, async () => {
+  test(`the last write wins, and set returns the value that it wrote (${way})`, async () => {
     const key = newKey();
     await going(way, async () => {
       assert.equal(await kv.get(key), null);
@@ -205,7 +205,7 @@ for (const way of ways) {
     });
   });
 
-  test(`compare and set writes only over the version it knows, and says which one is there (${way})`, async () => {
+  test(`a versioned write succeeds only at the expected version, and a conflict reports the current version (${way})`, async () => {
     const key = newKey();
     await going(way, async () => {
       assert.deepEqual(await readVersioned(key), { ver: 0, val: null });
@@ -221,7 +221,7 @@ for (const way of ways) {
 }
 
 for (const way of ways) {
-  test(`compareAndSet stores over the value that it expects, and over no other (${way})`, async () => {
+  test(`compareAndSet writes only if the current value is the expected value (${way})`, async () => {
     const key = newKey();
     await going(way, async () => {
       assert.equal(await kv.compareAndSet(key, null, { a: 1 }), true);
@@ -236,7 +236,7 @@ for (const way of ways) {
   });
 }
 
-test('tokens grow with every change, also after the register was gone, and are the same for all', async () => {
+test('tokens increase with every change, even after a delete, and are the same on all nodes', async () => {
   const key = newKey();
   const tokens: number[] = [];
   for (let i = 0; i < 4; i++) {
@@ -255,7 +255,7 @@ test('tokens grow with every change, also after the register was gone, and are t
   assert.ok(first.ok && second.ok && first.token === second.token);
 });
 
-test('of writers at the same version exactly one succeeds', async () => {
+test('exactly one of several writers that expect the same version succeeds', async () => {
   const key = newKey();
   for (const way of ways) {
     const ver = way === 'here' ? 0 : 1;
@@ -267,7 +267,7 @@ test('of writers at the same version exactly one succeeds', async () => {
   }
 });
 
-test('bad arguments are an invalid_value that names them', async () => {
+test('invalid arguments are refused with an error that names them', async () => {
   const key = newKey();
   await assert.rejects(CASPaxos.changeQuery(key, 7 as never, same), /change must be a function/);
   await assert.rejects(CASPaxos.changeQuery(key, same, 7 as never), /query must be a function/);
@@ -282,7 +282,7 @@ test('bad arguments are an invalid_value that names them', async () => {
   await assert.rejects(kv.get(key, { pid: 1 } as object), invalidAt('options.pid'));
 });
 
-test('when the query throws the change is done, and the error says so', async () => {
+test('if the query throws, the change is still applied and the error reports that', async () => {
   const key = newKey();
   const cause = new Error('cannot show');
   const failing = CASPaxos.changeQuery(key, add, () => {
@@ -295,7 +295,7 @@ test('when the query throws the change is done, and the error says so', async ()
   assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
 });
 
-test('a node that changes a key again, long after others did, is told what became of it', async () => {
+test('a node gets a known outcome when it changes a key again after many changes by another node', async () => {
   for (const others of [1, 40]) {
     const key = newKey();
     await on(1, () => kv.set(key, 'first'));
@@ -305,7 +305,7 @@ test('a node that changes a key again, long after others did, is told what becam
   }
 });
 
-test('without a quorum a change says no_quorum, an aborted one aborted, and neither is made', async () => {
+test('a change fails with no_quorum without a quorum, or with aborted when it is aborted, and is not applied', async () => {
   const key = newKey();
   await assert.rejects(
     CASPaxos.changeQuery(key, add, same, { signal: AbortSignal.abort() }),
@@ -326,7 +326,7 @@ test('without a quorum a change says no_quorum, an aborted one aborted, and neit
   assertAnswer(await PaxosKV.get(key), { ok: false, error: 'not_found' });
 });
 
-test('the next change of a key from another thread is one request to the proposer, and one round trip', async () => {
+test('a repeated change of a key from another thread takes one request to the proposer and one round trip', async () => {
   const key = newKey();
   const { node } = cluster.nodes[0];
   const engine = localBucket(node.scheduler, 'PaxosKV')?.proposer as ProposerEngine;
@@ -345,7 +345,7 @@ test('the next change of a key from another thread is one request to the propose
   );
 });
 
-test('keys are terms: built in another order, or as another kind of number, they are the same', async () => {
+test('keys that differ only in property order or numeric type are the same key', async () => {
   const one = tuple('user', {
     name: 'x',
     at: new Map<unknown, unknown>([

@@ -1,11 +1,11 @@
-/** Values that are not read back as they were written. */
+/** Tests values that need special handling because they are not read back exactly as they were written. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { float } from '../../../runtime/erlang/index.ts';
 
-test('a register with a whole float, or what is not equal to itself, is no match for whatever is expected', () =>
+test('compareAndSet compares whole floats, NaN, -0 and invalid dates correctly', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       for (const value of [[float(10)], float(10), NaN, [NaN], -0, new Date(NaN)]) {
@@ -16,7 +16,7 @@ test('a register with a whole float, or what is not equal to itself, is no match
     }),
   ));
 
-test('more regular expressions than are read back are refused', () =>
+test('a value is refused if its regular expressions exceed the limit for decoding', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const most = [new RegExp('a'.repeat(4096))];

@@ -1,3 +1,4 @@
+/** Tests `Versions`, which stores a sequence of write-once versions per key. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CASPaxos, kv, PaxosKV, Versions } from '../../../kv/index.ts';
@@ -10,7 +11,7 @@ import { ThreeNodes } from '../kit/three-nodes.ts';
 const cluster = new ThreeNodes();
 const { on, newKey } = cluster;
 
-test('every version of a key is an instance of its own, and write-once', async () => {
+test('every version of a key is a separate write-once value', async () => {
   const key = newKey();
   assert.deepEqual(await Versions.set(key, 1, 'a'), 'a');
   assert.deepEqual(await on(2, () => Versions.set(key, 1, 'b')), 'a');
@@ -21,7 +22,7 @@ test('every version of a key is an instance of its own, and write-once', async (
   assert.equal(await kv.get(key), null, 'the key without a version is another one');
 });
 
-test('append takes the next version by itself, and latest finds it', async () => {
+test('append allocates the next version, and latest returns it', async () => {
   const key = newKey();
   assert.equal(await Versions.latest(key), null);
   assert.deepEqual(await Versions.append(key, 'a'), { ver: 1, value: 'a' });
@@ -34,7 +35,7 @@ test('append takes the next version by itself, and latest finds it', async () =>
   assert.deepEqual(await on(2, () => Versions.append(key, 'c')), { ver: 41, value: 'c' });
 });
 
-test('those who append the same value at once get a version each', async () => {
+test('concurrent appends of the same value each get their own version', async () => {
   const key = newKey();
   const all = await Promise.all(
     Array.from({ length: 9 }, (_, i) => on(1 + (i % 3), () => Versions.append(key, 'same'))),
@@ -45,11 +46,11 @@ test('those who append the same value at once get a version each', async () => {
   assert.equal(latest?.ver, Math.max(...versions));
 });
 
-test('a version that was announced and never written is no version: latest skips it', async () => {
+test('latest skips a version that was announced but never written', async () => {
   const key = newKey();
   await Versions.append(key, 'a');
   const head = tuple(atom('$versions'), key);
-  // as a writer that ended between the two steps
+  // Simulate a writer that exited between announcing a version and writing it.
   await CASPaxos.changeQuery<{ done: number; open: number[] }>(
     head,
     (present) => ({ done: present?.done ?? -1, open: [...(present?.open ?? []), 2, 3] }),
@@ -60,20 +61,20 @@ test('a version that was announced and never written is no version: latest skips
   assert.deepEqual(await on(3, () => Versions.latest(key)), { ver: 4, value: 'b' });
 });
 
-test('a version that somebody else set first is not taken for the own append', async () => {
+test('append skips a version that another writer has set, even to the same value', async () => {
   const key = newKey();
   await PaxosKV.put(tuple(atom('$version'), key, 1), 'theirs');
   assert.deepEqual(await Versions.append(key, 'theirs'), { ver: 2, value: 'theirs' });
 });
 
-test('many who write once each do not make the register of versions long', async () => {
+test('the index of versions stays small after many writes', async () => {
   const key = newKey();
   for (let ver = 1; ver <= 30; ver++) await on(1 + (ver % 3), () => Versions.set(key, ver, ver));
   const head = await PaxosKV.get<{ open: number[] }>(tuple(atom('$versions'), key));
   assert.ok(head.ok && head.value.open.length <= 9);
 });
 
-test('bad versions, keys and values are an invalid_value that names them', async () => {
+test('invalid versions, keys and values are refused with an error that names them', async () => {
   for (const ver of [-1, 1.5, Number.NaN, '1' as never]) {
     await assert.rejects(Versions.set('key', ver, 1), /Versions.set: ver must be/);
     await assert.rejects(Versions.get('key', ver), /Versions.get: ver must be/);
@@ -86,7 +87,7 @@ test('bad versions, keys and values are an invalid_value that names them', async
   await assert.rejects(Versions.latest('key', { until: 1 } as object), /Versions.latest: there is no option until/);
 });
 
-test('the keys under which versions are kept are not among the keys of the bucket', async () => {
+test('the internal keys of Versions are not listed among the keys of the bucket', async () => {
   const key = newKey();
   await Versions.append(key, 1);
   await PaxosKV.put(key, 'own');
@@ -95,7 +96,7 @@ test('the keys under which versions are kept are not among the keys of the bucke
   assert.ok(keys.every((one) => typeof one === 'string'));
 });
 
-test('a version that was lost with most members hides none that is set afterwards', () =>
+test('a version that was lost in a force reset does not hide a lower version that is set afterward', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     const client = cluster.node('n4');
     await client.run(() => Versions.append('log', 'kept'));

@@ -1,4 +1,4 @@
-/** What one batch of requests may cost an acceptor. */
+/** Tests the limits on the work that one batch of requests can cause in an acceptor. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Replies } from '../../../../kv/bucket/acceptor/replies.ts';
@@ -12,7 +12,7 @@ import { inProcess } from '../../../kit/scheduler.ts';
 const ballot = { epoch: 1, round: 1, proposer: 1 };
 const VALUE_BYTES = 300_000;
 
-/** The sizes of the messages that answer so many reads of a large value. */
+/** Sends one batch of `count` reads of a large value, and returns the sizes of the reply messages in bytes. */
 function read(count: number): number[] {
   const writer = new TermWriter();
   for (let i = 0; i < count; i++) pushRequest(writer, { kind: 'read', epoch: 1, key: 'key', ballot });
@@ -27,14 +27,14 @@ function read(count: number): number[] {
   return sizes;
 }
 
-test('large replies go a few at a time', () => {
+test('large replies are split over several messages', () => {
   assert.deepEqual(
     read(64).map((bytes) => Math.round(bytes / VALUE_BYTES)),
     Array(32).fill(2),
   );
 });
 
-test('a batch of more requests than a proposer sends is malformed', () => {
+test('a batch with more requests than a proposer ever sends is rejected as malformed', () => {
   assert.throws(() => read(65), { code: 'bad_frame' });
 });
 
@@ -50,7 +50,7 @@ function kindsTaken(batch: RequestBatch): string[] {
   return kinds;
 }
 
-test('hints beyond the bound are passed over, and what follows them is taken', () => {
+test('an acceptor skips hints above the limit and still handles the requests after them', () => {
   const writer = new TermWriter();
   for (let i = 0; i < 20_000; i++) pushRequest(writer, hint);
   pushRequest(writer, { kind: 'read', epoch: 1, key: 'key', ballot });
@@ -58,7 +58,7 @@ test('hints beyond the bound are passed over, and what follows them is taken', (
   assert.deepEqual(kinds.slice(HINTS_MAX - 1), ['chosen', 'read']);
 });
 
-test('none of a proposer is, however many it has at once', (t) =>
+test('a proposer splits its hints into batches so that the acceptor skips none', (t) =>
   inProcess((self, { env }) => {
     const send = t.mock.method(self, 'send', () => undefined);
     const config: Partial<Config> = { cluster: 'c', epoch: 1, members: [{ name: 'n2@h', id: 'r2' }] };

@@ -1,4 +1,4 @@
-/** A member with a disk fetches what it has missed, whatever comes in between. */
+/** Tests that a member with disk storage fetches the writes that it missed, even if it is interrupted. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv } from '../../../../kv/index.ts';
@@ -16,7 +16,7 @@ const heldBy = (cluster: TestCluster): number =>
 const fill = (cluster: TestCluster): Promise<unknown> =>
   cluster.node('n1').run(() => Promise.all(KEYS.map((key) => kv.set(key, 'value'))));
 
-test('what it has dropped while its disk was overloaded', (t) =>
+test('a member fetches the writes that it dropped while its disk was overloaded', (t) =>
   simulate(OPTIONS, async (cluster) => {
     const overloaded = t.mock.getter(storageOf(cluster), 'isOverloaded', () => true);
     await fill(cluster);
@@ -26,7 +26,7 @@ test('what it has dropped while its disk was overloaded', (t) =>
     await cluster.until(() => heldBy(cluster) === KEYS.length);
   }));
 
-test('what was left when it lost the quorum', () =>
+test('a member resumes catching up after it has lost and regained the quorum', () =>
   simulate(OPTIONS, async (cluster) => {
     cluster.crash('n3');
     await fill(cluster);

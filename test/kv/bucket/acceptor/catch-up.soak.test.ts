@@ -1,6 +1,6 @@
 /**
- * A member with a disk fetches what it has missed, without a storm at the others. While it cannot write it is not
- * counted on.
+ * Tests that a member with disk storage fetches the writes that it missed without overloading the other members, and
+ * that the cluster does not rely on a node whose disk is full.
  */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,9 @@ import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
 
 const PATIENCE_MS = 60_000;
 
-/** How many were fetched at once. */
+/**
+ * Restarts a member that missed `count` values of the given size, and returns its peak number of concurrent fetches.
+ */
 async function mostAtOnce(count: number, bytes: number): Promise<number> {
   let most = 0;
   await simulate({ storage: 'disk' }, async (cluster) => {
@@ -33,12 +35,12 @@ async function mostAtOnce(count: number, bytes: number): Promise<number> {
   return most;
 }
 
-test('large values are fetched few at a time, small ones many', async () => {
+test('a member that catches up fetches few large values at a time, but many small ones', async () => {
   const [large, small] = [await mostAtOnce(30, 400_000), await mostAtOnce(1500, 10)];
   assert.ok(large > 0 && large <= 2 && small > 20, `${large} large ones, ${small} small ones`);
 });
 
-test('a member whose list cannot be read is asked again', (t) =>
+test('a member that catches up asks again after it has received a malformed key listing', (t) =>
   simulate({ storage: 'disk', seed: 1 }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     cluster.crash(n3);
@@ -62,7 +64,7 @@ interface WithFull {
   readonly free: () => void;
 }
 
-/** The third member has missed `key`, and says that it cannot write. */
+/** Starts three members. The disk of the third member is full, so it reports `disk_failed` and misses `key`. */
 async function startWithFull(t: TestContext): Promise<WithFull> {
   const disk = mountDisk('8m');
   t.after(() => disk.remove());
@@ -82,15 +84,19 @@ async function startWithFull(t: TestContext): Promise<WithFull> {
   return { cluster, first, full, free: () => rmSync(filler) };
 }
 
-test('what was written while its disk was full comes when there is room', { skip: skipWithoutMounts() }, async (t) => {
-  const { cluster, full, free } = await startWithFull(t);
-  free();
-  const holds = async (): Promise<boolean> =>
-    /accepted|committed/.test(String(await full.ask('holds', 'key', cluster.name(3))));
-  await until(holds, 'the key to be there', PATIENCE_MS);
-});
+test(
+  'a member fetches the writes that it missed while its disk was full, once space is freed',
+  { skip: skipWithoutMounts() },
+  async (t) => {
+    const { cluster, full, free } = await startWithFull(t);
+    free();
+    const holds = async (): Promise<boolean> =>
+      /accepted|committed/.test(String(await full.ask('holds', 'key', cluster.name(3))));
+    await until(holds, 'the member to fetch the key', PATIENCE_MS);
+  },
+);
 
-test('a member whose disk is full is replaced while it runs', { skip: skipWithoutMounts() }, async (t) => {
+test('a running member whose disk is full can be replaced', { skip: skipWithoutMounts() }, async (t) => {
   const { cluster, first, free } = await startWithFull(t);
   const client = await cluster.start(4, { peers: [cluster.name(1)] });
   await client.ask('ready', PATIENCE_MS);

@@ -1,4 +1,6 @@
-/** Many who list keys at once: what it costs a member, and what it keeps for them. */
+/**
+ * Tests key listings: their cost when many callers list at once, and their results during faults and concurrent writes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -22,7 +24,7 @@ import { configOf } from '../../paxos/small-cluster.ts';
 import { PATIENT, withInside } from '../../kit/cluster-inside.ts';
 import { SlowWorld } from '../../kit/slow-world.ts';
 
-/** All ask before the first part is there, and that takes so long. */
+/** Requests a part for every prefix before the first part is ready. Gathering one part takes `gatherMs`. */
 async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gathered: number; answered: number }> {
   const counts = { gathered: 0, answered: 0 };
   let nowMs = 0;
@@ -36,12 +38,12 @@ async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gath
   return counts;
 }
 
-test('a part is gathered once for all who wait for it, and not for who has given up', async () => {
+test('a part of a listing is gathered once for all waiting callers, and not for callers that have timed out', async () => {
   assert.deepEqual(await askAll(Array(1000).fill('m')), { gathered: 2, answered: 1000 });
   assert.deepEqual(await askAll(Array(1000).fill('m'), PART_MS), { gathered: 1, answered: 1 });
 });
 
-test('what is kept of those who wait is bounded', async () => {
+test('the memory used by waiting listing requests is bounded', async () => {
   assert.equal((await askAll(Array(100).fill('m'.repeat(2 ** 20)))).answered, 31);
 });
 
@@ -59,7 +61,7 @@ const entryOf = (key: Key): KeyedEntry => [
   { ...NOTHING_HELD, promised: BALLOT, acceptedAt: BALLOT, seen: null, cell: CELL },
 ];
 
-test('many prefixes at once find the keys that each finds alone', () =>
+test('concurrent listings of many prefixes return the same keys as separate listings', () =>
   fc.assert(
     fc.asyncProperty(fc.array(shortKey), fc.array(shortKey, { minLength: 20, maxLength: 30 }), async (some, starts) => {
       const keys = [...new Set(some.map(encoded))];
@@ -83,7 +85,7 @@ test('many prefixes at once find the keys that each finds alone', () =>
     }),
   ));
 
-test('a write for each of many watched prefixes, and a look by each, cost as much as there are', () =>
+test('writing and listing each of many watched prefixes takes linear time', () =>
   assertLinearFar(500, async (count) => {
     const prefixes = Array.from({ length: count }, (_, i) => encoded(['room', i]));
     const entries = prefixes.map(entryOf);
@@ -94,7 +96,7 @@ test('a write for each of many watched prefixes, and a look by each, cost as muc
     await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => undefined)));
   }));
 
-test('a thousand watches of a prefix each get what is there', () =>
+test('each of a thousand prefix watches receives the existing value', () =>
   withInside(async (cluster) => {
     const [first] = await cluster.startSettledWith(PATIENT, 1, 2, 3);
     await first?.node.run(async () => {
@@ -107,7 +109,7 @@ test('a thousand watches of a prefix each get what is there', () =>
   }));
 
 for (const nodes of [3, 5])
-  test(`while one of ${nodes} members after the other merges, every list has all keys and no ended one`, () =>
+  test(`listings have all live keys and no deleted key during successive state transfers among ${nodes} members`, () =>
     simulate({ nodes, seeds: 3, latencyMs: [1, 20], storage: 'memory' }, async (cluster) => {
       const [n1, ...others] = cluster.nodes;
       const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
@@ -131,7 +133,7 @@ for (const nodes of [3, 5])
       assert.deepEqual([...seen], [keys.join()]);
     }));
 
-test('a member that says nothing does not hold up a list', () =>
+test('an unresponsive member does not delay a listing', () =>
   simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
     const [n1] = cluster.nodes;
     await n1.run(() => PaxosKV.put('k', 1));
@@ -142,13 +144,13 @@ test('a member that says nothing does not hold up a list', () =>
 const partOf = (next: number, key: Key): Uint8Array => writePart({ next, entries: [entryOf(key)] }, null);
 const WRONG_PARTS: Readonly<Record<string, Uint8Array>> = {
   'cannot be read': partOf(SHARDS, encoded('k')).subarray(0, -1),
-  'has a key that is none': partOf(SHARDS, `${encoded('k')}!`),
+  'has a malformed key': partOf(SHARDS, `${encoded('k')}!`),
   'has a key that was not asked for': partOf(SHARDS, encoded('other')),
-  'does not get on': partOf(0, encoded('k')),
+  'does not advance the cursor': partOf(0, encoded('k')),
 };
 
 for (const [fault, wrong] of Object.entries(WRONG_PARTS))
-  test(`nor does one whose answer ${fault}`, (t) =>
+  test(`a listing ignores a member whose reply ${fault}`, (t) =>
     simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
       await n1.run(() => PaxosKV.put('k', 1));
@@ -161,7 +163,7 @@ for (const [fault, wrong] of Object.entries(WRONG_PARTS))
       await cluster.until(() => cluster.story.join().includes('the keys of n3@127.0.0.1 are left out'));
     }));
 
-test('a delete that one member has accepted hides no key that is still read afterwards', () =>
+test('a listing does not omit a readable key whose delete only one member has accepted', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 3, storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     await n1.run(() => kv.set('k', 1));
@@ -175,7 +177,7 @@ test('a delete that one member has accepted hides no key that is still read afte
     assert.deepEqual(listed, { ok: true, value: (await n2.run(() => kv.get('k'))) === null ? [] : ['k'] });
   }));
 
-test('nor does one that is on no disk', async (t) => {
+test('a listing does not report a key as deleted while the delete is on no disk', async (t) => {
   const world = new SlowWorld(1, 1, 3, { clusterSize: 3, storage: 'disk' });
   t.after(() => world.end());
   const run = <T>(fn: () => Promise<T>): Promise<T> | undefined => world.sites[0]?.quorate?.node.run(fn);
@@ -190,7 +192,7 @@ test('nor does one that is on no disk', async (t) => {
   }
 });
 
-test('nor one that is tried again and again', () =>
+test('a listing keeps a key whose delete is retried repeatedly without being chosen', () =>
   simulate({ nodes: 1, seeds: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await kv.set('k', 1);
@@ -203,7 +205,7 @@ test('nor one that is tried again and again', () =>
     }),
   ));
 
-test('a list does not take part in writes that are under way', () =>
+test('a listing does not contend with writes that are in flight', () =>
   simulate({ nodes: 3, seeds: 1, latencyMs: [1, 15], storage: 'memory' }, async (cluster) => {
     const [n1, n2, n3] = cluster.nodes;
     const stop = new AbortController();
@@ -216,7 +218,7 @@ test('a list does not take part in writes that are under way', () =>
     };
     const writers = [n1, n2].map((node) => node.run(() => Promise.all(Array.from({ length: 10 }, flip))));
     const sinceMs = cluster.now.getTime();
-    // The mean of a few dozen lists varies by half from seed to seed.
+    // The sample is large because the mean of a few dozen listings varies by half from seed to seed.
     for (let i = 0; i < 200; i++) await n3.run(() => PaxosKV.keys());
     const eachMs = (cluster.now.getTime() - sinceMs) / 200;
     stop.abort();
@@ -224,7 +226,7 @@ test('a list does not take part in writes that are under way', () =>
     assert.ok(eachMs < 150, `${eachMs} ms`);
   }));
 
-test('a list that is given too little time is not empty', () =>
+test('a listing with too short a timeout rejects instead of returning no keys', () =>
   simulate({ nodes: 3, seeds: 1, latencyMs: [10, 20], storage: 'memory' }, async ({ nodes: [n1] }) => {
     await assert.rejects(
       n1.run(() => PaxosKV.keys({ timeoutMs: 5 })),
@@ -232,7 +234,7 @@ test('a list that is given too little time is not empty', () =>
     );
   }));
 
-test('a list believes neither a fast value that not all have, nor at first sight one that another may have forgotten', () => {
+test('a listing disputes a fast value that some members lack, and at first a value that a member may have purged', () => {
   const config = configOf(3);
   const fast = { ...NOTHING_HELD, fast: true, acceptedAt: BALLOT, acceptedEpoch: 1, cell: CELL };
   const chosen = { ...fast, fast: false, chosen: true };
@@ -244,10 +246,10 @@ test('a list believes neither a fast value that not all have, nor at first sight
   assert.deepEqual(looks(chosen, chosen, NOTHING_HELD), [false, false]);
 });
 
-test('however many watches begin, a member has only so many of their questions at a time', (t) =>
+test('the number of concurrent listing requests to a member is limited, however many watches start', (t) =>
   simulate({ nodes: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
-      // watches of one prefix would share their question
+      // The prefixes differ because watches of the same prefix share one request.
       const prefixes = Array.from({ length: 2 * CONCURRENT_LISTINGS_MAX }, (_, i) => `${i}/`);
       await Promise.all(prefixes.map((key) => PaxosKV.put(key, 1)));
       const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
@@ -262,7 +264,7 @@ test('however many watches begin, a member has only so many of their questions a
     }),
   ));
 
-test('of more lists than a member answers in time none is empty, and those that were given up keep nobody waiting', (t) =>
+test('excess listings time out instead of returning no keys, and do not delay later listings', (t) =>
   simulate({ nodes: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await PaxosKV.put('key', 1);
@@ -283,7 +285,7 @@ for (const [member, lists] of [
   ['n1', 1],
   ['n2', 2],
 ] as const)
-  test(`who is not answered by his own member, or while others are, asks again: ${member}`, (t) =>
+  test(`a listing asks again if its own member does not reply, or if a member replies only to others (${member})`, (t) =>
     simulate({ nodes: 2, storage: 'memory' }, ({ nodes: [n1] }) =>
       n1.run(async () => {
         await PaxosKV.put('key', 1);

@@ -1,6 +1,6 @@
 /**
- * Requests say whom they are meant for: an acceptor that only has the same name, bucket and epoch does not vote on
- * them.
+ * Tests that a request identifies its intended receiver, so that a different acceptor with the same name and epoch does
+ * not vote on it.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -21,7 +21,7 @@ import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../../runtime/term/tuple.ts';
 import { withInside } from '../../kit/cluster-inside.ts';
 
-test('a member refuses what was meant for another cluster, another member or another bucket', async () => {
+test('a member refuses requests that are addressed to another cluster, member or bucket', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await cluster.startSettled(1, 2, 3);
     assert.ok(a && b);

@@ -1,4 +1,4 @@
-/** What a member refuses to take into its table, and that it takes all that callers may store. */
+/** Tests that a member refuses to store invalid keys and cells, and accepts everything that callers may store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -31,7 +31,7 @@ function isTaken(key: string, changes: Partial<Cell> = {}): boolean {
   }
 }
 
-test('every key and value that a caller may store is taken', () => {
+test('a member accepts every key and value that a caller may store', () => {
   fc.assert(
     fc.property(anyTerm, anyTerm, (term, other) => {
       const key = encodeKey(term);
@@ -50,30 +50,30 @@ test('every key and value that a caller may store is taken', () => {
   }
 });
 
-test('keys that are no canonical encoding, and what is over a limit, are refused', () => {
+test('a member refuses keys that are not canonically encoded, and keys and cells that exceed a limit', () => {
   const keys = {
-    'no term': 'hello',
-    'a text of another length': 'm\0\0\0\u0002k',
-    'characters that are no bytes': 'm\0\0\0\u0001\u0100',
-    'a text that is no UTF-8': 'm\0\0\0\u0001\u00ff',
+    'not a term': 'hello',
+    'a string with the wrong length': 'm\0\0\0\u0002k',
+    'characters that are not bytes': 'm\0\0\0\u0001\u0100',
+    'a string that is not UTF-8': 'm\0\0\0\u0001\u00ff',
     'an integer in a longer form than it needs': 'b\0\0\0\u0001',
-    'a term and more': 'a\u0001a',
+    'a term with trailing bytes': 'a\u0001a',
     'a key that is too long': `m\0\u0020\0\0${'k'.repeat(2 ** 21)}`,
   };
   for (const [what, key] of Object.entries(keys)) assert.equal(isTaken(key), false, what);
   const bind: Bind = { pid: null, node: null, key: null, until: null, life: b };
   const cells: Readonly<Record<string, Partial<Cell>>> = {
     'a value that is too long': { value: 'x'.repeat(VALUE_BYTES_MAX + 1) },
-    'bound to a key that is none': { bind: { ...bind, key: { key: 'x', created: b } } },
-    'guarded by a lock of no key': { guard: { lock: 'x', token: b.round } },
-    'bound to a node that is none': { bind: { ...bind, node: '' } },
+    'bound to a malformed key': { bind: { ...bind, key: { key: 'x', created: b } } },
+    'fenced by a lock with a malformed key': { guard: { lock: 'x', token: b.round } },
+    'bound to a node with an empty name': { bind: { ...bind, node: '' } },
     'bound to a node with a name that is too long': { bind: { ...bind, node: 'n'.repeat(300) } },
   };
   assert.ok(isTaken(TEXT));
   for (const [what, changes] of Object.entries(cells)) assert.equal(isTaken(TEXT, changes), false, what);
 });
 
-test('the key of a probe gets no value, also once it is in the table, and guards none', () => {
+test('the probe key cannot hold a value, even if it is already in the table, and cannot be a fencing lock', () => {
   const key = PROBE_KEY;
   assert.ok(isTaken(key, { live: false, value: null }));
   const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
@@ -81,12 +81,12 @@ test('the key of a probe gets no value, also once it is in the table, and guards
   assert.ok(!isTaken(TEXT, { guard: { lock: key, token: b.round } }));
 });
 
-test('a cell with a longer history than any has is not even read', () => {
+test('a cell whose history exceeds the maximum length fails to decode', () => {
   const bytes = fieldsOf((writer) => writeCell(writer, { ...cell, history: Array(HISTORY_MAX + 1).fill(b) }));
   assert.throws(() => readAll(bytes, readCell), { code: 'bad_frame' });
 });
 
-test('a watcher has a gap for what no member could hold, and for a key that he does not watch', () => {
+test('a watcher reports a gap for an invalid entry and for a key that it does not watch', () => {
   const right = { kind: 'cell', key: TEXT, cell } as const;
   const wrong = [
     { ...right, key: `${TEXT}!` },
@@ -100,7 +100,7 @@ test('a watcher has a gap for what no member could hold, and for a key that he d
   }
 });
 
-test('a watcher shares the entries of a learner on its thread, but another node cannot claim to be one', () => {
+test('a watcher shares entries with a learner on its thread, but refuses shared entries from another node', () => {
   const fed = [{ kind: 'cell', key: TEXT, cell }] as const;
   const term = sharedLearnedTerm(1, fed);
   assert.equal(readLearned((copyTerm(term) as unknown[])[2], Boolean).list, fed);
@@ -108,10 +108,10 @@ test('a watcher shares the entries of a learner on its thread, but another node 
   assert.deepEqual([list, typeof fault], [[], 'string']);
 });
 
-/** Encoded by hand, so that no atom is made. */
+/** Encodes an atom by hand, so that the atom is not interned. */
 const atomText = (name: string): string => `w${String.fromCharCode(name.length)}${name}`;
 
-test('checking a key leaves no atom behind, and still sees one that is there twice', () => {
+test('validating a key interns no atoms and still detects a duplicate atom', () => {
   const [one, other] = [atomText('never_made_1'), atomText('never_made_2')];
   const mapOf = (...keys: string[]): string => `t\0\0\0\u0003${['a\0', ...keys].join('j')}j`;
   const before = internedAtomCount();
@@ -120,7 +120,7 @@ test('checking a key leaves no atom behind, and still sees one that is there twi
   assert.equal(decodeValue(one), atom('never_made_1'));
 });
 
-test('what is stored can be read, however many atoms were read before', { skip: unlessSoak }, () => {
+test('stored atoms can be read even after a million other atoms were read', { skip: unlessSoak }, () => {
   const held = Array.from({ length: 1_000_001 }, (_, i) => decodeValue(atomText(`_${i}`)));
   assert.ok(isTaken(atomText('one_more')));
   assert.equal(held.at(-1), atom('_1000000'));

@@ -1,6 +1,6 @@
 /**
- * What callers may give and do: odd options, objects that throw or change later, many calls at once from one process,
- * one signal for all.
+ * Tests unusual arguments and calling patterns: invalid options, objects that throw or are mutated later, concurrent
+ * calls from one process, and a shared abort signal.
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -34,7 +34,7 @@ function engine(): ProposerEngine {
   return localBucket(node.scheduler, 'PaxosKV')?.proposer as ProposerEngine;
 }
 
-test('one process asks several things at once, also while it waits for a message', async () => {
+test('a process can make several calls at once, even while it waits for a message', async () => {
   await PaxosKV.put('there', 1);
   const [message, keys, status] = await node.run(async (self) => {
     const waiting = self.receive({ timeoutMs: 5000, otherwise: 'nothing' });
@@ -54,14 +54,14 @@ test('one process asks several things at once, also while it waits for a message
   assert.equal(status.ok, true);
 });
 
-test('waitForBucket refuses bad options as the others do', async () => {
+test('waitForBucket refuses invalid options like the other operations', async () => {
   const refused = fails('invalid_value', 'not-applied');
   await assert.rejects(PaxosKV.waitForBucket(7 as never), refused);
   for (const options of [{ timeoutMs: Number.NaN }, { timeoutMs: -1 }, { timeout: 1 }, { signal: {} }, null])
     await assert.rejects(PaxosKV.waitForBucket(undefined, options as object), refused);
 });
 
-test('one signal may serve any number of keys and watches', async () => {
+test('many listings and watches can share one abort signal without a warning', async () => {
   const warnings: Error[] = [];
   const onWarning = (warning: Error): void => void warnings.push(warning);
   process.on('warning', onWarning);
@@ -76,7 +76,7 @@ test('one signal may serve any number of keys and watches', async () => {
   assert.deepEqual(warnings, []);
 });
 
-test('an object that throws when it is read is refused, and ends no proposer', async () => {
+test('an object with a throwing getter is refused and does not crash the proposer', async () => {
   const proposer = node.whereis('PaxosKV.Proposer');
   const bad = (field: string): object =>
     Object.defineProperty({}, field, {
@@ -107,7 +107,7 @@ test('an object that throws when it is read is refused, and ends no proposer', a
   assert.equal(node.whereis('PaxosKV.Proposer'), proposer);
 });
 
-test('what is written is what was given, whatever becomes of it while the call runs', async () => {
+test('mutating a key or value during a call does not affect what is written', async () => {
   const value = { a: 1 };
   const key = ['mine'];
   const running = [kv.set('cas', value), Versions.set(key, 1, value), Versions.append(['own'], value)];
@@ -119,10 +119,10 @@ test('what is written is what was given, whatever becomes of it while the call r
   assert.deepEqual(await Versions.get(['own'], 1), { a: 1 });
 });
 
-test('a version that is written is never said not to be: what is done after it has no say', async () => {
+test('an append that has written its version succeeds even if the cleanup after it is aborted', async () => {
   const headKey = tuple(atom('$versions'), 'long');
   for (let ver = 1; ver <= 9; ver++) {
-    // announced by writers that ended: the next one tidies up
+    // Simulate writers that announced a version and then exited. The next append cleans up after them.
     await CASPaxos.changeQuery<{ done: number; open: readonly number[] }>(
       headKey,
       (head) => ({ done: -1, open: [...(head?.open ?? []), ver] }),
@@ -146,12 +146,12 @@ test('a version that is written is never said not to be: what is done after it h
   }
 });
 
-test('after the highest version that there can be nothing is appended', async () => {
+test('append is refused after the highest possible version', async () => {
   await Versions.set('highest', Number.MAX_SAFE_INTEGER, 1);
   await assert.rejects(Versions.append('highest', 2), fails('invalid_value', 'not-applied'));
 });
 
-test('a watcher that comes again to the same learner is fed once', async () => {
+test('a watcher that subscribes twice to the same learner receives each change once', async () => {
   const fed = await node.run(async (self) => {
     const selector = { kind: 'key', key: canonicalKey('fed') } as const;
     for (const id of [1, 2]) {

@@ -1,4 +1,4 @@
-/** Many who wait for one thing, and give up. */
+/** Tests queues in which many callers wait for one key, lock or job, and some of them leave. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChangeQueue } from '../../../../kv/bucket/proposer/contention.ts';
@@ -10,7 +10,7 @@ import { realEnv } from '../../../../runtime/env.ts';
 import type { Scheduler } from '../../../../runtime/process/scheduler.ts';
 import { assertLinearFar } from '../../../supervisors/linear.ts';
 
-test('changes of one key leave its line in linear time, and the others keep their order', () =>
+test('removing changes from the queue of a key takes linear time and preserves the order of the others', () =>
   assertLinearFar(10_000, async (count) => {
     const queue = new ChangeQueue();
     const all = Array.from(
@@ -23,7 +23,7 @@ test('changes of one key leave its line in linear time, and the others keep thei
     assert.equal(queue.next(all[0] as Operation, 0), null);
   }));
 
-test('so do swaps of one key get their turns', () =>
+test('passing the turn among many swaps of one key takes linear time', () =>
   assertLinearFar(20_000, async (count) => {
     const at = { env: realEnv } as Scheduler;
     const turns = Array.from({ length: count }, () => new KeyTurn(at, 'bucket', 'hot'));
@@ -51,7 +51,7 @@ test('a process keeps its place in the queue of a lock as long as one of its cal
     assert.deepEqual(got, ['first']);
   }));
 
-test('no more than a hundred runs by hand wait', () =>
+test('at most 100 manual runs of a cron job can be queued', () =>
   simulate({ nodes: 1 }, async (cluster) => {
     const node = cluster.node('n1');
     await node.run(() => cron('job', '0 0 1 6 *', () => new Promise(() => undefined)));

@@ -1,4 +1,7 @@
-/** While the store cannot answer, nothing is guessed, nothing goes on for nobody, and no caller keeps the thread. */
+/**
+ * Tests operations while the store is unavailable: results are never guessed, abandoned work stops, and callers cannot
+ * starve the event loop.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, PaxosKV, startQuorate, waitForBucket, withLock, type Quorate } from '../../../../kv/index.ts';
@@ -16,7 +19,7 @@ async function alone(cluster: InsideCluster): Promise<Quorate> {
   return quorate;
 }
 
-/** How often it was answered before the event loop had a turn. */
+/** Calls `ask` in a loop, and returns how many calls settled before the next event loop turn. */
 async function answersInTurn(ask: () => Promise<unknown>): Promise<number> {
   const turn = { isOver: false };
   setImmediate(() => (turn.isOver = true));
@@ -31,7 +34,7 @@ const ASKS = [
   () => kv.update('r', () => 1),
 ];
 
-test('who asks again at once without a quorum leaves a turn each time', () =>
+test('a retry loop without a quorum yields to the event loop on every call', () =>
   withInside(async (cluster) => {
     const { node } = await cluster.start(1);
     const refused = [() => withLock('l', { ifAvailable: true }, () => 1), () => PaxosKV.get('k', { bucket: 'none' })];
@@ -40,13 +43,13 @@ test('who asks again at once without a quorum leaves a turn each time', () =>
     assert.equal(await answersInTurn(() => PaxosKV.put('k', 1)), 1);
   }));
 
-test('answers that need no other node leave a turn now and then', () =>
+test('a loop of operations that need no other node yields to the event loop periodically', () =>
   withInside(async (cluster) => {
     const { node } = await alone(cluster);
     for (const ask of ASKS) assert.ok((await node.run(() => answersInTurn(ask))) < 10_000, String(ask));
   }));
 
-test('an answer that waits for the next turn is not overtaken', () =>
+test('a result that is deferred to the next event loop turn is not overtaken by later results', () =>
   withInside(async (cluster) => {
     const { node } = await alone(cluster);
     let last = 0;
@@ -59,7 +62,7 @@ test('an answer that waits for the next turn is not overtaken', () =>
     await node.run(() => Promise.all([true, false, false].map(count)));
   }));
 
-test('timeouts and signals hold while the thread of the store stands still', async (t) => {
+test('timeouts and abort signals work while the proposer on another thread is unresponsive', async (t) => {
   const epmd = { port: await freePort() };
   const own = { clusterSize: 1, dataDir: null, bootstrap: 'new', threads: 1, logger: false } as const;
   const quorate = await startQuorate({ name: 'n1@127.0.0.1', cookie: 'still', epmd, ...own });
@@ -74,14 +77,14 @@ test('timeouts and signals hold while the thread of the store stands still', asy
       assert.rejects(waitForBucket('PaxosKV', { signal }), { code: 'aborted' }),
       assert.rejects(PaxosKV.scan({ signal }).next(), { code: 'aborted' }),
     ]);
-    // sooner than a call gives up
+    // This limit is shorter than the default timeout of a call.
     const inTime = await within(all, realEnv, 4500);
     await resume(proposer);
     assert.notEqual(inTime, null);
   });
 });
 
-test('the watch of a prefix that is aborted without a quorum asks no more', () =>
+test('a prefix watch that is aborted without a quorum stops sending requests', () =>
   simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
     const [n1] = cluster.nodes;
     cluster.crash('n2');
@@ -104,7 +107,7 @@ test('the watch of a prefix that is aborted without a quorum asks no more', () =
     assert.ok((await helpersInMinute()) < idle + 20);
   }));
 
-test('a replacement is not done when the newcomer is lost before it votes', () =>
+test('replaceMember times out if the new member crashes before it votes', () =>
   simulate({ nodes: 4, clusterSize: 3, seeds: 3, latencyMs: [5, 20] }, async (cluster) => {
     const [n1, , n3] = cluster.nodes;
     const { name } = cluster.node('n4').quorate.node;

@@ -1,4 +1,4 @@
-/** What a program may ask at each message costs the same however much there is. */
+/** Tests that the queries an application may make for every message take constant time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
@@ -20,11 +20,13 @@ const withBacklog = (ask: (self: Self, left: number) => void): Promise<void> =>
     }
   });
 
-test('the length of a mailbox', () => withBacklog((self, left) => assert.equal(self.messageQueueLen, left)));
+test('reading the length of a mailbox takes constant time', () =>
+  withBacklog((self, left) => assert.equal(self.messageQueueLen, left)));
 
-test('the hold of a process with a full mailbox', () => withBacklog(() => assert.equal(Paxtor.hold(), undefined)));
+test('Paxtor.hold takes constant time in a process with a long mailbox', () =>
+  withBacklog(() => assert.equal(Paxtor.hold(), undefined)));
 
-test('the count of a registry, which leaves out who has just ended', () =>
+test('Registry.count takes constant time and excludes a process that has just exited', () =>
   assertCheap(1000, async (self, count) => {
     const registry = await Registry.startLink({ name: 'rooms', keys: 'unique' });
     const counts: number[] = [];
@@ -40,7 +42,7 @@ test('the count of a registry, which leaves out who has just ended', () =>
   }));
 
 for (const code of ['timeout', 'noproc'])
-  test(`calls side by side that fail with ${code}, beside a full mailbox`, () =>
+  test(`concurrent calls that fail with ${code} take linear time in a process with a long mailbox`, () =>
     assertCheap(2000, async (self, count) => {
       const server = self.spawn((own) => own.receive(() => false));
       const fill = (): void => {

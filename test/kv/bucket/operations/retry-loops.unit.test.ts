@@ -1,4 +1,7 @@
-/** Who asks again at once after each refusal must leave the thread its turns: a stop needs them to come to its end. */
+/**
+ * Tests that a caller that retries immediately after every error does not starve the event loop. A node needs event
+ * loop turns to finish its shutdown.
+ */
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
@@ -18,7 +21,7 @@ import { freePort } from '../../../kit/ports.ts';
 import { errorWith } from '../../../kit/errors.ts';
 
 const { Cluster, cron, kv, leader, PaxosKV, Paxtor, Versions, withLock, withLocks } = store;
-/** More than the scheduler answers in one turn. */
+/** This is more calls than the scheduler completes in one event loop turn. */
 const IN_A_TURN_MAX = 3000;
 
 class Echo extends GenServer<null, Call<1, 1>> {
@@ -73,7 +76,7 @@ async function startAlone(threads = 0): Promise<store.Quorate> {
   });
 }
 
-/** Asked again and again, whatever it answers. */
+/** Repeats `call` whatever its result, and returns whether the event loop had a turn. */
 async function leavesTurn(call: () => Promise<unknown>): Promise<boolean> {
   let hadTurn = false;
   setImmediate(() => (hadTurn = true));
@@ -81,7 +84,7 @@ async function leavesTurn(call: () => Promise<unknown>): Promise<boolean> {
   return hadTurn;
 }
 
-test('no loop of calls keeps the thread after the stop, which the refusal names', async () => {
+test('after a node has stopped, calls fail with no_node and no retry loop starves the event loop', async () => {
   const quorate = await startAlone();
   await quorate.stop();
   const keeping: string[] = [];
@@ -100,7 +103,7 @@ test('no loop of calls keeps the thread after the stop, which the refusal names'
 });
 
 for (const threads of [0, 1])
-  test(`no loop of refused calls keeps the thread, while the node stops; threads: ${threads}`, async () => {
+  test(`while a node stops, no loop of refused calls starves the event loop (threads: ${threads})`, async () => {
     const quorate = await startAlone(threads);
     await quorate.ready();
     const refusals = new Map<string, number>();
@@ -124,7 +127,7 @@ for (const threads of [0, 1])
     assert.deepEqual((await kept).flat(), []);
   });
 
-test('code that has outlived its process and its node is told that there is none', async () => {
+test('code that outlives its process and its node gets no_node', async () => {
   const quorate = await startAlone();
   const inProcess = await quorate.node.run(() => AsyncLocalStorage.snapshot());
   await quorate.stop();

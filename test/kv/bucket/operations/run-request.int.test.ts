@@ -1,5 +1,5 @@
 /**
- * What every operation of the store has in common: deadlines, aborting, restarts of the proposer, callers on other
+ * Tests the behavior that all store operations share: deadlines, aborts, proposer restarts and calls from other
  * threads.
  */
 import assert from 'node:assert/strict';
@@ -23,7 +23,7 @@ function startThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]
   return cluster.startSettled(1, 2, 3) as Promise<[Quorate, Quorate, Quorate]>;
 }
 
-/** Of three nodes the other two stay connected, but their acceptors answer nothing. */
+/** Runs `fn` on one of three nodes. The other two nodes stay connected, but their acceptors are suspended. */
 async function withSilentOthers(fn: (a: Quorate) => Promise<void>, prepare?: () => Promise<unknown>): Promise<void> {
   await withInside(async (cluster) => {
     const [a, ...others] = await startThree(cluster);
@@ -43,7 +43,7 @@ function failed(error: string, outcome: string): object {
   return { ok: false, error, outcome };
 }
 
-/** As a caller on another thread than the bucket's runs it. */
+/** Runs a request the way that a caller on a different thread from the bucket does. */
 function elsewhere(node: Quorate, request: OperationRequest): { outcome: Promise<Settled>; cancel: () => void } {
   let cancel: (() => void) | null = null;
   const outcome = node.node.run(
@@ -62,14 +62,14 @@ test('a put bound to a key has one deadline for its two steps', async () => {
   );
 });
 
-test('a put whose time is up is unknown when it was sent, a get says no_quorum', async () => {
+test('a put that times out after it was sent fails with unknown, and a get fails with no_quorum', async () => {
   await withSilentOthers(async () => {
     assertAnswer(await PaxosKV.put('key', 1, { timeoutMs: 50 }), failed('unknown', 'unknown'));
     assertAnswer(await PaxosKV.get('key', { timeoutMs: 50 }), { ok: false, error: 'no_quorum' });
   });
 });
 
-test('an aborted operation is cancelled in the proposer, which forgets it', async () => {
+test('an aborted operation is canceled and removed from the proposer', async () => {
   await withSilentOthers(async (a) => {
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.proposer;
     for (const [start, outcome] of [
@@ -86,7 +86,7 @@ test('an aborted operation is cancelled in the proposer, which forgets it', asyn
   });
 });
 
-test('an operation of another thread is cancelled in the proposer, which says whether it may have taken effect', async () => {
+test('canceling an operation from another thread reports whether it may have taken effect', async () => {
   await withSilentOthers(async (a) => {
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.proposer;
     const key = canonicalKey('key');
@@ -106,13 +106,13 @@ test('an operation of another thread is cancelled in the proposer, which says wh
   });
 });
 
-test('of the changes of one key the second waits for the first, and its deadline and abort hold meanwhile', async () => {
+test('a change waits for an earlier change of the same key, and can time out or be aborted while it waits', async () => {
   await withSilentOthers(async (a) => {
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.proposer;
-    // it has asked for promises only, so nothing can come of it
+    // The first change has only sent Prepare requests, so it cannot take effect.
     const first = assert.rejects(kv.set('key', 1, { timeoutMs: 1000 }), fails('no_quorum', 'not-applied'));
     const second = kv.set('key', 2, { timeoutMs: 50 });
-    await assert.rejects(second, fails('no_quorum', 'not-applied'), 'it was never begun');
+    await assert.rejects(second, fails('no_quorum', 'not-applied'), 'the second change never started');
     const controller = new AbortController();
     const third = kv.set('key', 3, { signal: controller.signal });
     assert.equal(engine?.runningCount, 2);
@@ -122,7 +122,7 @@ test('of the changes of one key the second waits for the first, and its deadline
   });
 });
 
-test('while the proposer restarts callers wait for its successor', async () => {
+test('callers wait for the new proposer while the proposer restarts', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     for (let i = 0; i < 4; i++) {
@@ -136,7 +136,7 @@ test('while the proposer restarts callers wait for its successor', async () => {
   });
 });
 
-test('a bucket that does not run here is no_bucket at once, one that is gone too', async () => {
+test('operations fail with no_bucket if the bucket was never started on this node or has stopped', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     assertAnswer(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
@@ -153,7 +153,7 @@ test('a bucket that does not run here is no_bucket at once, one that is gone too
   });
 });
 
-test('what is under way when its node stops ends with stopped, and says whether it may have taken effect', async () => {
+test('operations in flight when the node stops fail with stopped and report whether they may have taken effect', async () => {
   await withSilentOthers(async (a) => {
     const caller = await startCaller(a.node);
     const [keys, registers] = [boundTo(caller, PaxosKV), boundTo(caller, kv)];
@@ -169,7 +169,7 @@ test('what is under way when its node stops ends with stopped, and says whether 
   });
 });
 
-test('keys refuses bad options as the others do', async () => {
+test('keys refuses invalid options like the other operations', async () => {
   await withInside(async (cluster) => {
     await startThree(cluster);
     const bad = { bucket: 7 as unknown as string };
@@ -181,7 +181,7 @@ test('keys refuses bad options as the others do', async () => {
   });
 });
 
-test('without a node on the thread every operation says no_node, and that nothing was done', async () => {
+test('without a node, every operation fails with no_node and the outcome not-applied', async () => {
   const noNode = failed('no_node', 'not-applied');
   assertAnswer(await PaxosKV.put('key', 1), noNode);
   assertAnswer(await PaxosKV.get('key', { signal: new AbortController().signal }), noNode);
@@ -189,7 +189,7 @@ test('without a node on the thread every operation says no_node, and that nothin
   await assert.rejects(kv.set('key', 1), fails('no_node', 'not-applied'));
 });
 
-test('waiting for a bucket whose members do not answer ends in time, and at once when it is aborted', async () => {
+test('waitForBucket honors its timeout and abort signal while the members are unresponsive', async () => {
   await withSilentOthers(async () => {
     const waiting = PaxosKV.waitForBucket(undefined, { timeoutMs: 50 });
     await beforeTimer(5_000, assert.rejects(waiting, fails('timeout', 'not-applied')));
@@ -200,7 +200,7 @@ test('waiting for a bucket whose members do not answer ends in time, and at once
   });
 });
 
-test('who waits for a bucket hears of the end of the node, and that nothing was done', async () => {
+test('waitForBucket fails with stopped and the outcome not-applied when the node stops', async () => {
   await withInside(async (cluster) => {
     const alone = await cluster.start(1);
     const waiting = assert.rejects(PaxosKV.waitForBucket(), fails('stopped', 'not-applied'));
@@ -209,7 +209,7 @@ test('who waits for a bucket hears of the end of the node, and that nothing was 
   });
 });
 
-test('from another thread than the bucket: operations, aborts and deadlines', async () => {
+test('operations and aborts work from a different thread than the bucket', async () => {
   const node = await startQuorate({
     name: `run${process.pid}n1@127.0.0.1`,
     cookie: 'threads',
@@ -227,7 +227,7 @@ test('from another thread than the bucket: operations, aborts and deadlines', as
     const controller = new AbortController();
     const put = PaxosKV.put('other', 1, { signal: controller.signal });
     controller.abort();
-    // it may be done before the abort arrives; then its answer is the answer
+    // The put may complete before the abort arrives, and then it resolves normally.
     const settled = await put.then(
       (result) => result.ok,
       (error: unknown) => hasCode(error, 'aborted'),

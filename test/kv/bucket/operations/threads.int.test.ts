@@ -30,7 +30,7 @@ const { node } = quorate;
 const store = boundTo(await startCaller(node), PaxosKV);
 await store.put('key', 1);
 
-test('the largest number is a time like any other', { timeout: 30_000 }, async () => {
+test('Number.MAX_VALUE is a valid timeout', { timeout: 30_000 }, async () => {
   assert.deepEqual(await store.put('key', 2, { timeoutMs: Number.MAX_VALUE }), { ok: true, value: 1 });
 });
 
@@ -40,7 +40,7 @@ test('a listing waits for a blocked system thread', async () => {
   assert.deepEqual(await Promise.all([store.keys({ timeoutMs: 60_000 }), scanned()]), [['key'], ['key']]);
 });
 
-test('a caller who was busy for longer than his limit has the outcome that came meanwhile', () =>
+test('a caller that blocks its thread past the timeout still gets a result that arrived in time', () =>
   node.run(async (self) => {
     const put = store.put('while busy', 1, { timeoutMs: 2000 });
     const locked = withLock('free', { timeoutMs: 2000 }, () => 'held');
@@ -49,7 +49,7 @@ test('a caller who was busy for longer than his limit has the outcome that came 
     assert.deepEqual(await Promise.all([put, locked]), [{ ok: true, value: 1 }, 'held']);
   }));
 
-test('a node is live while it stops, and not afterwards', async () => {
+test('a node reports that it is live while it stops, and not afterward', async () => {
   const stopped = quorate.stop();
   assert.equal(quorate.health().live, true);
   await stopped;

@@ -1,4 +1,4 @@
-/** Nobody waits for ever for what a node that is cut off, or stopped, cannot give. */
+/** Tests that no call waits forever on a partitioned or stopped node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, once, PaxosKV, startQuorate, withLock, type StoreError } from '../../../../kv/index.ts';
@@ -26,7 +26,7 @@ test('without a quorum, a request with ifAvailable is refused and a waiting requ
     await assert.rejects(lock({ timeoutMs: 100 }), { code: 'timeout' });
   }));
 
-test('who observes leaders can leave', () =>
+test('leader.observe can be closed without a quorum', () =>
   simulate({}, async (cluster) => {
     const [n1] = cluster.nodes;
     cluster.cut(n1);
@@ -37,7 +37,7 @@ test('who observes leaders can leave', () =>
     });
   }));
 
-test('who waits until a node is ready is told that it was stopped', async () => {
+test('ready() rejects with stopped when the node stops', async () => {
   const epmd = { port: await freePort() };
   const quorate = await startQuorate({ ...ONE_OF_THREE, name: 'n1@127.0.0.1', epmd, threads: 0 });
   const waits = assert.rejects(quorate.ready(), { code: 'stopped' });
@@ -46,7 +46,7 @@ test('who waits until a node is ready is told that it was stopped', async () => 
   await assert.rejects(quorate.ready(), { code: 'stopped' });
 });
 
-test('a program that waits for that and is told to end ends by the signal, without a word', async (t) => {
+test('an application that awaits ready() exits on SIGTERM without printing an error', async (t) => {
   const options = JSON.stringify({ ...ONE_OF_THREE, name: 'n1@127.0.0.1', epmd: { port: await freePort() } });
   const code = `
     import { startQuorate } from '${KV}';
@@ -59,7 +59,7 @@ test('a program that waits for that and is told to end ends by the signal, witho
   assert.deepEqual([await program.ended(), program.output()], ['SIGTERM', 'waits\n']);
 });
 
-test('whatever waits for a quorum when its node is stopped ends with stopped', () =>
+test('operations that wait for a quorum fail with stopped when their node stops', () =>
   simulate({}, async (cluster) => {
     const [n1] = cluster.nodes;
     cluster.cut(n1);
@@ -82,7 +82,7 @@ test('whatever waits for a quorum when its node is stopped ends with stopped', (
     assert.deepEqual(ends, Array(codes.length).fill('stopped'));
   }));
 
-test('without a node those who answer with results do so, and a start that is refused is named as it was called', async () => {
+test('without a node, result-returning calls return no_node, and an invalid start option is reported for startQuorate', async () => {
   for (const result of [await PaxosKV.keys({ strict: true }), await PaxosKV.instanceStatus('key')])
     assert.equal(result.ok || result.error, 'no_node');
   await assert.rejects(

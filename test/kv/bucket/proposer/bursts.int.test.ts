@@ -1,4 +1,4 @@
-/** More at once than can be answered at once. */
+/** Tests bursts of more operations than a proposer runs concurrently. */
 import assert from 'node:assert/strict';
 import { mock as mocks, test } from 'node:test';
 import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/index.ts';
@@ -8,7 +8,7 @@ import { eventually, withInside } from '../../kit/cluster-inside.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
 
-test('thousands of operations at once are all answered, in their turn, and large values too', () =>
+test('a burst of thousands of operations succeeds, and so does a burst of large values', () =>
   withInside(async (cluster) => {
     const [first, second] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const value = 'x'.repeat(10_000);
@@ -21,7 +21,7 @@ test('thousands of operations at once are all answered, in their turn, and large
     await first.node.run(() => Promise.all(few.map((key) => kv.set(key, large, PATIENT))));
   }));
 
-test('an operation whose turn does not come in time is not done', () =>
+test('an operation that times out in the backlog is not applied', () =>
   withInside(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     await first.node.run(async () => {
@@ -33,7 +33,7 @@ test('an operation whose turn does not come in time is not done', () =>
     });
   }));
 
-test('thousands who stop waiting for a lock at once leave in few steps, and the next one need not wait for them', () =>
+test('thousands of aborted lock requests are removed in few operations and do not block the next request', () =>
   withInside(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const countOperations = async (): Promise<number> => {
@@ -48,7 +48,7 @@ test('thousands who stop waiting for a lock at once leave in few steps, and the 
     await eventually(() => release !== undefined);
     const gone = new AbortController();
     const crowd = Array.from({ length: 2000 }, () => lock(gone.signal).catch(() => undefined));
-    // an answer that comes after they have all been heard
+    // The query is answered only after all of the lock requests have been received.
     await quorate.node.run(() => Paxtor.query());
     const before = await countOperations();
     gone.abort();
@@ -60,7 +60,7 @@ test('thousands who stop waiting for a lock at once leave in few steps, and the 
     assert.ok(count < 1000, `it took ${count} operations`);
   }));
 
-test('the first of many puts leave while the last ones of that turn are still being made', () =>
+test('the first puts of a burst are sent while the rest are still being created in the same event loop turn', () =>
   withInside(async (cluster) => {
     const [first] = (await cluster.startSettledWith({ threads: 0 }, 1, 2, 3)) as [Quorate];
     await first.node.run(async () => {

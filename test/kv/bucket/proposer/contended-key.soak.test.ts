@@ -1,4 +1,7 @@
-/** All nodes want one key, over links that take their time, and their callers do not wait for each other. */
+/**
+ * Tests one key or lock under contention from all nodes, with network latency and with callers that do not wait for
+ * each other.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -22,7 +25,9 @@ const SEEDS = 3;
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const codeOf = ({ code }: StoreError): string => code;
 
-/** Each node asks so often, whether the ones before are answered or not. The codes of those that failed. */
+/**
+ * Makes every node call `ask` at a fixed rate, without waiting for earlier calls. Returns the codes of the failures.
+ */
 async function stream(
   nodes: readonly TestNode[],
   { everyMs, forMs }: { everyMs: number; forMs: number },
@@ -41,7 +46,7 @@ async function stream(
   return failed;
 }
 
-/** Each node writes, one after the other, for so long. How many were answered. */
+/** Makes every node write sequentially for `forMs`. Returns the number of successful writes. */
 async function writes(nodes: readonly TestNode[], forMs: number): Promise<number> {
   let count = 0;
   const write = async (): Promise<void> => {
@@ -59,7 +64,7 @@ for (const [options, everyMs, least] of [
   [NEAR, 10, 55],
   [FAR, 50, 30],
 ] as const)
-  test(`a stream of reads holds up neither a writer nor itself, with ${options.nodes} nodes`, () =>
+  test(`a stream of reads starves neither a writer nor other reads, with ${options.nodes} nodes`, () =>
     withSeeds(options, async ({ nodes }) => {
       const reads = stream(nodes, { everyMs, forMs: 10_000 }, () => kv.get('key'));
       const [failed, count] = await Promise.all([reads, writes(nodes.slice(0, 1), 10_000)]);
@@ -67,7 +72,7 @@ for (const [options, everyMs, least] of [
       assert.ok(count >= least, `${count} writes`);
     }));
 
-test('a stream of puts of one key is answered, and all with one value', () =>
+test('all puts in a stream of puts of one key succeed with the same value', () =>
   withSeeds({ ...FAR, latencyMs: [22, 28] }, async (cluster) => {
     const answers = new Set<unknown>();
     await stream(cluster.nodes, { everyMs: 50, forMs: 3000 }, async () => {
@@ -80,7 +85,7 @@ test('a stream of puts of one key is answered, and all with one value', () =>
     );
   }));
 
-test('twenty nodes that write one key back off for as long as their round trips need', () =>
+test('twenty nodes that write one key make progress because the backoff adapts to the round-trip time', () =>
   simulate({ ...FAR, nodes: 20, clusterSize: 3 }, async ({ nodes }) => {
     const count = await writes(nodes, 15_000);
     assert.ok(count >= 55, `${count} writes`);
@@ -90,7 +95,7 @@ for (const [latencyMs, mostMs] of [
   [[1, 2], 400],
   [NEAR.latencyMs, 1000],
 ] as const)
-  test(`beside a silent member no node keeps a key to itself, at ${latencyMs[0]} ms`, () =>
+  test(`no node monopolizes a key while a member is unresponsive, at a latency of ${latencyMs[0]} ms`, () =>
     withSeeds({ ...NEAR, latencyMs }, async (cluster) => {
       let longestMs = 0;
       const write = async (pauseMs: number): Promise<void> => {
@@ -106,10 +111,10 @@ for (const [latencyMs, mostMs] of [
     }));
 
 for (const isWrittenAgain of [false, true])
-  test(`a ballot from before a key was forgotten is not tried${isWrittenAgain ? ', also beside a Prepare' : ''}`, () =>
+  test(`a proposer does not use a ballot from before a key was purged${isWrittenAgain ? ', even if another node sends a Prepare' : ''}`, () =>
     simulate({ ...NEAR, latencyMs: [1, 2] }, async (cluster) => {
       const [first, second] = cluster.nodes;
-      // each member collects some of them
+      // There are enough keys that each member collects some of them.
       const keys = [...'abcdefgh'];
       await first.run(() => Promise.all(keys.map((key) => kv.set(key, 1))));
       await second.run(() => Promise.all(keys.map((key) => kv.delete(key))));
@@ -122,7 +127,7 @@ for (const isWrittenAgain of [false, true])
       }
     }));
 
-test('a node does not collect a key while it changes it', () =>
+test('a node does not garbage collect a key while it changes that key', () =>
   simulate(NEAR, ({ nodes: [node] }) =>
     node.run(async (self) => {
       const key = canonicalKey('key');
@@ -137,7 +142,7 @@ test('a node does not collect a key while it changes it', () =>
     }),
   ));
 
-test('who waits for another one on its key hears soon that there is no quorum', () =>
+test('an operation that waits behind a contending operation fails promptly when the quorum is lost', () =>
   withSeeds(FAR, async (cluster) => {
     const [first] = cluster.nodes;
     const busy = writes(cluster.nodes.slice(0, 2), 3000);
@@ -154,9 +159,10 @@ test('who waits for another one on its key hears soon that there is no quorum', 
     await Promise.all([busy, reads]);
   }));
 
-test('a put whose time ran out together with that of the one it waited for stays undone', () =>
+test('a put that times out together with the put it waited for is never applied', () =>
   withSeeds({ nodes: 5, latencyMs: [0.3, 0.9] }, async (cluster) => {
-    await cluster.stop('n5'); // so that no put is a fast one, which may always have taken effect
+    // With a member down, no put uses a fast round, whose outcome on timeout would be unknown.
+    await cluster.stop('n5');
     await cluster.advance(3000);
     const nodes = cluster.nodes.slice(0, 4);
     const undone = new Set<unknown>();
@@ -174,7 +180,7 @@ test('a put whose time ran out together with that of the one it waited for stays
     assert.ok(undone.size > 100);
   }));
 
-test('more changes of a key than it can take leave it as many as it can take', () =>
+test('a key keeps its throughput when changes arrive faster than they can be applied', () =>
   simulate({ ...NEAR, latencyMs: [30, 70] }, async (cluster) => {
     const doneAtMs: number[] = [];
     const endMs = cluster.now.getTime() + 15_000;
@@ -186,7 +192,7 @@ test('more changes of a key than it can take leave it as many as it can take', (
     assert.ok(length >= 30, `${length} in the last five seconds`);
   }));
 
-test('the latest version is found while another node appends without a pause', () =>
+test('Versions.latest succeeds while another node appends continuously', () =>
   simulate({ ...NEAR, latencyMs: [60, 70] }, async ({ nodes: [writer, reader] }) => {
     let highest = 0;
     const appends = stream([writer], { everyMs: 200, forMs: 8000 }, async () => {
@@ -200,7 +206,7 @@ test('the latest version is found while another node appends without a pause', (
     assert.deepEqual(await Promise.all([appends, reads]), [[], []]);
   }));
 
-test('a lock is handed on while crowds are still being queued, and those who left before never are', () =>
+test('a lock is granted while many requests are still being queued, and aborted requests do not block it', () =>
   simulate({ latencyMs: [30, 70] }, async (cluster) => {
     let grants = 0;
     const leaving = new AbortController();
@@ -215,7 +221,7 @@ test('a lock is handed on while crowds are still being queued, and those who lef
   }));
 
 for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
-  test(`a lock goes on serving some of far too many callers with ${Object.keys(options).join()}`, () =>
+  test(`an overloaded lock is still granted to some callers that use ${Object.keys(options).join()}`, () =>
     withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
       const fromMs = cluster.now.getTime() + 5000;
       let grants = 0;
@@ -226,7 +232,7 @@ for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
       assert.ok(failed.every((code) => code === 'timeout'));
     }));
 
-test('waiters keep their order while others give up around them, and through an outage', () =>
+test('lock waiters keep their order through an outage and while other waiters time out', () =>
   withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
     const [node] = cluster.nodes;
     const served: number[] = [];
@@ -246,7 +252,7 @@ test('waiters keep their order while others give up around them, and through an 
     );
   }));
 
-test('a change that was slow long ago costs no waiter its place', () =>
+test('a slow change in the past does not cost a lock waiter its place in the queue', () =>
   simulate({ latencyMs: [1, 2] }, async (cluster) => {
     const [node] = cluster.nodes;
     const served: number[] = [];
@@ -289,7 +295,7 @@ test('without a quorum, ifAvailable is refused even behind many waiters, and lea
     assert.deepEqual(await node.run(() => Paxtor.query()), []);
   }));
 
-test('who comes just after an outage is not refused with a change that has waited through it', () =>
+test('a lock request just after an outage does not fail together with a change that waited through the outage', () =>
   simulate({ latencyMs: [1, 2] }, async (cluster) => {
     const [node] = cluster.nodes;
     const share = (ifAvailable: boolean): Promise<boolean> =>
@@ -311,7 +317,7 @@ test('hundreds of requests for a shared lock are granted within a few round trip
     await crowd;
   }));
 
-test('writes that only just have the time, and would be tried again, keep their order', () =>
+test("writes with noQuorum: 'retry' keep their order when they are close to their timeout", () =>
   simulate({ ...NEAR, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
     const done: number[] = [];
     const set = (i: number): Promise<unknown> =>
@@ -324,7 +330,7 @@ test('writes that only just have the time, and would be tried again, keep their 
     );
   }));
 
-test('who asks for a lock only if it is available does not overtake a crowd that is still being queued', () =>
+test('a lock request with ifAvailable does not overtake requests that are still being queued', () =>
   simulate({ latencyMs: [5, 10] }, ({ nodes: [node] }) =>
     node.run(async () => {
       const leaving = new AbortController();

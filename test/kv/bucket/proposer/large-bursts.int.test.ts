@@ -1,4 +1,7 @@
-/** A burst on large values goes over the wire a few at a time, however small its requests are and however it ends. */
+/**
+ * Tests that a burst of operations on large values is sent a few at a time, even if the requests are small or the
+ * callers abandon them.
+ */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { kv, PaxosKV, type Quorate } from '../../../../kv/index.ts';
@@ -29,7 +32,7 @@ function countReplies(t: TestContext, count: (bytes: number) => void): void {
   );
 }
 
-/** Of what a node asks before it can have had an answer. */
+/** Asserts that a node sends only a few requests of the burst before the first reply can arrive. */
 async function assertFew(t: TestContext, burst: () => Promise<unknown>[]): Promise<void> {
   await simulate({ nodes: 3, latencyMs: [LATENCY_MS, LATENCY_MS] }, async (cluster) => {
     for (const key of KEYS) await cluster.node('n1').run(() => kv.set(key, 'x'.repeat(500_000)));
@@ -43,19 +46,20 @@ async function assertFew(t: TestContext, burst: () => Promise<unknown>[]): Promi
   });
 }
 
-test('deletes, whose promises bring the values', (t) => assertFew(t, () => KEYS.map((key) => kv.delete(key))));
+test('deletes of large values are throttled, because their promises carry the values', (t) =>
+  assertFew(t, () => KEYS.map((key) => kv.delete(key))));
 
-test('reads that all run out of time', (t) =>
+test('reads of large values are throttled even if they all time out', (t) =>
   assertFew(t, () => KEYS.map((key) => PaxosKV.get(key, { timeoutMs: 5 }))));
 
-test('reads that are all aborted', (t) =>
+test('reads of large values are throttled even if they are all aborted', (t) =>
   assertFew(t, () => {
     const stop = new AbortController();
     const reads = KEYS.map((key) => PaxosKV.get(key, { signal: stop.signal }).catch(() => null));
     return [...reads, run((self) => self.receive({ timeoutMs: 5, otherwise: null })).then(() => stop.abort())];
   }));
 
-test('a node without a seat cannot know what it asks for: members answer it a little in each turn', (t) =>
+test('members throttle large replies to a non-voting node, which cannot know the sizes in advance', (t) =>
   withInside(async (cluster) => {
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     const client = await cluster.start(4, { threads: 0, clusterSize: 1, peers: [cluster.name(1)] });
@@ -70,7 +74,7 @@ test('a node without a seat cannot know what it asks for: members answer it a li
     assert.ok(most > 500_000 && most < 5e6, `${most} bytes in a turn`);
   }));
 
-test('a steady stream gets through again behind a burst that ran out of time', () =>
+test('a steady stream of reads recovers after a burst that timed out', () =>
   simulate({ nodes: 3, latencyMs: [10, 10] }, (cluster) =>
     cluster.node('n2').run(async () => {
       await kv.set('large', 'x'.repeat(500_000));
@@ -85,14 +89,14 @@ test('a steady stream gets through again behind a burst that ran out of time', (
     }),
   ));
 
-test('what is far too large is refused before all of it is encoded', (t) => {
+test('an oversized key or value is refused before it is fully encoded', (t) => {
   const get = t.mock.fn();
   const sparse = Object.defineProperty([], 5e6, { get, enumerable: true });
   for (const encode of [encodeKey, encodeValue]) assert.match(JSON.stringify(encode(sparse)), /at most 1048576/);
   assert.equal(get.mock.callCount(), 0);
 });
 
-test('a member that is a quorum by itself does not answer the burst of another thread in one turn', () =>
+test('a single-member cluster spreads a burst of large reads from another thread over several event loop turns', () =>
   withInside(async (cluster) => {
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     assert.ok(member);

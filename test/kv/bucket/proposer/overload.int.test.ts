@@ -1,4 +1,4 @@
-/** When more is asked than can be done, what can be done is. */
+/** Tests that an overloaded proposer still completes as many operations as its capacity allows. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Admission, IN_FLIGHT_MAX, Backlog, sized } from '../../../../kv/bucket/admission.ts';
@@ -20,7 +20,7 @@ function byAbort(): { readonly signal: AbortSignal } {
 }
 
 for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: PATIENCE_MS }), signal: byAbort }))
-  test(`of twice as many puts as a link takes nearly half get through; callers give up by ${how}`, () =>
+  test(`about half of the puts succeed at twice the capacity, when callers abandon them by ${how}`, () =>
     simulate({ nodes: 3, latencyMs: [ROUND_TRIP_MS / 2, ROUND_TRIP_MS / 2] }, (cluster) =>
       cluster.node('n2').run(async () => {
         const puts: Promise<{ readonly ok: boolean }>[] = [];
@@ -51,20 +51,21 @@ function served(count: number, isInVain: (turn: number) => boolean, keys: number
   return order;
 }
 
-test('one that is given up lets only a few overtake', () =>
+test('one abandoned operation lets only a few newer operations overtake the backlog', () =>
   assert.deepEqual(
     served(12, (turn) => turn === 1),
     [0, 1, 11, 10, 9, 8, 7, 6, 5, 2, 3, 4],
   ));
 
-test('writes of one key keep their order', () =>
+test('writes of one key keep their order in the backlog', () =>
   assert.deepEqual(
     served(8, () => true, 2),
     [0, 1, 3, 5, 7, 2, 4, 6],
   ));
 
-test('a backlog is served from both ends in linear time, each once', async () => {
-  // not against a shorter one, which fits the caches: a search for each would take hundreds of times as long
+test('a backlog is served from both ends in linear time, and each operation is served once', async () => {
+  // The baseline is a backlog of the same length, because a shorter one would fit in the CPU caches. A linear search
+  // for each operation would take hundreds of times as long.
   const count = 50_000;
   const serve = (isInVain: boolean): Promise<number> =>
     timeOf(async () => assert.equal(new Set(served(count, () => isInVain)).size, count));
@@ -72,7 +73,7 @@ test('a backlog is served from both ends in linear time, each once', async () =>
   assert.ok(bothMs < 15 * inOrderMs, `${bothMs} ms, and ${inOrderMs} ms from one end`);
 });
 
-test('a large one that was given up has its room until its reply comes, or counts as lost', () => {
+test('an abandoned large operation keeps its capacity until its reply arrives or is considered lost', () => {
   const large = (round: number): Operation => sized({ kind: 'put', key: 'key', ballot: { round } } as Operation, 5e6);
   const [first, second, third] = [large(1), large(2), large(3)];
   const admission = new Admission(() => true);

@@ -1,4 +1,4 @@
-/** Requests that wait behind a large answer. */
+/** Tests how an acceptor queues the requests of a node behind a large reply to that node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GO_ON, Pacer } from '../../../../kv/bucket/acceptor/pacer.ts';
@@ -38,8 +38,18 @@ function askAround(pacer: Pacer): void {
   pacer.take(batchOf(3));
 }
 
-afterLarge('they keep their order, and other nodes do not wait', true, askAround, [2, REST, 1, 3]);
-afterLarge('they go with their connection, and the next are answered', false, askAround, [2, 3]);
+afterLarge('queued requests keep their order, and requests from other nodes do not wait', true, askAround, [
+  2,
+  REST,
+  1,
+  3,
+]);
+afterLarge(
+  'queued requests are dropped when their connection closes, and later requests are answered',
+  false,
+  askAround,
+  [2, 3],
+);
 
 function askWrongly(pacer: Pacer): void {
   for (const ticket of [MALFORMED, 1]) pacer.take(batchOf(ticket));
@@ -47,17 +57,17 @@ function askWrongly(pacer: Pacer): void {
   pacer.goOn(ASKER);
 }
 
-afterLarge('a malformed one holds up no other', true, askWrongly, [REST, 1]);
+afterLarge('a malformed request does not block the requests behind it', true, askWrongly, [REST, 1]);
 
 function askMuch(pacer: Pacer): void {
   const taken = [1, 2, 3].map((ticket) => pacer.take(batchOf(ticket, ASKER, 40e6)));
   assert.deepEqual(taken, [true, true, false]);
 }
 
-afterLarge('too many are dropped, and hurry none', true, askMuch, []);
+afterLarge('requests above the queue limit are dropped and do not speed up the queue', true, askMuch, []);
 
 for (const hasRoom of [true, false])
-  test(`they go on only ${hasRoom ? 'when the connection has room' : 'after a while, when others keep it full'}`, (t) =>
+  test(`queued requests resume only ${hasRoom ? 'when the connection has drained' : 'after a delay if other traffic keeps the connection full'}`, (t) =>
     inProcess(async (self, { outside, env }) => {
       let drain = (): void => undefined;
       t.mock.method(outside, 'drained', () => new Promise<void>((resolve) => (drain = resolve)));

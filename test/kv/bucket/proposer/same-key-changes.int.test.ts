@@ -1,4 +1,7 @@
-/** Many changes of one key at once, from a thread that does not have the bucket: as the main thread by default. */
+/**
+ * Tests many concurrent changes of one key from a thread that does not run the bucket, which by default includes the
+ * main thread.
+ */
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test, type TestContext } from 'node:test';
@@ -24,7 +27,7 @@ async function start(t: TestContext, ...numbers: number[]): Promise<[Quorate, ..
   return nodes as [Quorate];
 }
 
-test('each of a burst runs its function twice at most, and one signal has one listener for all', async (t) => {
+test('each update in a burst runs its function at most twice, and a shared signal gets only one listener', async (t) => {
   await start(t, 1);
   const { signal } = new AbortController();
   let [runs, listeners] = [0, 0];
@@ -41,7 +44,7 @@ test('each of a burst runs its function twice at most, and one signal has one li
   assert.equal((await Versions.latest('log'))?.ver, 300);
 });
 
-test('who waits for its turn is aborted, is late or is stopped without having written', async (t) => {
+test('a queued update writes nothing if it is aborted, times out or its node stops', async (t) => {
   const [quorate] = await start(t, 1);
   await kv.update('key', add);
   const aborting = new AbortController();
@@ -59,7 +62,7 @@ test('who waits for its turn is aborted, is late or is stopped without having wr
   assert.equal((await cut).at(-1), 'stopped not-applied');
 });
 
-test('one that waits for a quorum keeps no other from hearing that there is none', async (t) => {
+test('an update that waits for a quorum does not keep another update from failing with no_quorum', async (t) => {
   const [first, second] = await start(t, 1, 2);
   await kvOf(first).update('key', add);
   await second?.stop();

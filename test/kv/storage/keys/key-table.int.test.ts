@@ -1,4 +1,4 @@
-/** A key table behaves like a Map, whether its entries are cached or packed. */
+/** Tests that a key table behaves like a Map, whether its entries are cached or packed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gatherPart } from '../../../../kv/bucket/listing.ts';
@@ -46,7 +46,7 @@ test('large entries are listed a few at a time', () => {
   assert.ok(length > 0 && length < 20, `${length} at once`);
 });
 
-test('a listing returns each remaining key once, although the table changes between its turns', async () => {
+test('a listing returns each remaining key once, even if the table changes between its time slices', async () => {
   const [table, random] = [new KeyTable(), new Random(1)];
   for (let i = 0; i < 3000; i++) table.set(`stays ${i}`, entryOf(random, 1));
   let turns = 0;
@@ -63,7 +63,7 @@ test('a listing returns each remaining key once, although the table changes betw
 
 const unsettledOf = (entries: Entries): unknown[] => sorted({ [Symbol.iterator]: () => entries.unsettled() });
 
-test('it matches a Map through random changes, and its snapshots do not change', () => {
+test('a KeyTable matches a Map through random changes, and its snapshots do not change', () => {
   const random = new Random(1);
   const table = new KeyTable();
   const map = new PlainEntries();

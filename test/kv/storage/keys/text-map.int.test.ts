@@ -1,4 +1,4 @@
-/** A TextMap behaves like a Map, although its contents are outside the heap. */
+/** Tests that a TextMap behaves like a Map, although its contents are outside the heap. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cursor, type Frozen, type Written } from '../../../../kv/storage/keys/block.ts';
@@ -19,7 +19,7 @@ function* pairsOf(frozen: readonly Frozen[], onlyMarked = false): Generator<[str
   }
 }
 
-test('it matches a Map through random changes, and its frozen views do not change', () => {
+test('a TextMap matches a Map through random changes, and its frozen views do not change', () => {
   const random = new Random(7);
   const texts = new TextMap();
   const map = new Map<string, string>();
@@ -46,7 +46,7 @@ test('it matches a Map through random changes, and its frozen views do not chang
   assert.deepEqual(sorted(pairsOf(texts.freeze(true), true)), marked);
 });
 
-test('it frees the memory of overwritten and deleted values', () => {
+test('a TextMap frees the memory of overwritten and deleted values', () => {
   const bytes = (): number => memoryKept().arrayBuffers;
   const before = bytes();
   const texts = new TextMap();

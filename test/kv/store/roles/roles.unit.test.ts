@@ -1,4 +1,4 @@
-/** The tutorial's cases on the public roles: acceptors, phases, and what each replica knows. */
+/** Runs the cases of the openacid/paxoskv tutorial on the public Paxos roles: acceptors, phases and instance status. */
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { describe, it } from 'node:test';
@@ -22,7 +22,7 @@ function kinds(acceptors: Acceptors, key: unknown): InstanceStatus['kind'][] {
 }
 
 describe('an acceptor', () => {
-  it('raises its promise with a Prepare, and has accepted nothing by that', () => {
+  it('raises its promise on a Prepare without accepting a value', () => {
     const [a] = three();
     const reply = prepare(a, 'k', ballotOf(3, X));
     assert.ok(reply.kind === 'promise' && reply.acceptedAt.round === 0 && reply.cell === null);
@@ -31,7 +31,7 @@ describe('an acceptor', () => {
     assert.ok(refused.kind === 'nack' && refused.promised.round === 3);
   });
 
-  it('overwrites what it has with an Accept, unless it promised a higher ballot', () => {
+  it('overwrites its value on an Accept, unless it has promised a higher ballot', () => {
     const [a] = three();
     assert.equal(accept(a, 'k', ballotOf(1, X), 'x').kind, 'accepted');
     assert.equal(accept(a, 'k', ballotOf(2, Y), 'y').kind, 'accepted');
@@ -41,7 +41,7 @@ describe('an acceptor', () => {
 });
 
 describe('the tutorial', () => {
-  it('slide 32: one proposer alone gets its value chosen by two of three', () => {
+  it('slide 32: a single proposer gets its value chosen by two of three acceptors', () => {
     const [a, b, c] = three();
     const ballot = ballotOf(1, X);
     assert.deepEqual(phase1([a, b], 'k', ballot), { ok: true, found: null });
@@ -50,7 +50,7 @@ describe('the tutorial', () => {
     assert.deepEqual(phase1([b, c], 'k', ballotOf(2, Y)), { ok: true, found: { value: 'x' } });
   });
 
-  it("slide 33: X and Y duel: X comes too late with its Accept, and adopts Y's value with a higher ballot", () => {
+  it('slide 33: the Accept of proposer X arrives too late, so X adopts the value of Y with a higher ballot', () => {
     const [a, b, c] = three();
     const first = ballotOf(1, X);
     assert.deepEqual(phase1([a, b], 'k', first), { ok: true, found: null });
@@ -59,21 +59,21 @@ describe('the tutorial', () => {
     assert.deepEqual(phase2([a, b], 'k', first, 'x'), { ok: false, highest: higher });
     assert.deepEqual(phase2([b, c], 'k', higher, 'y'), { ok: true });
     const again = ballotOf(3, X);
-    assert.deepEqual(phase1([a, b], 'k', again), { ok: true, found: { value: 'y' } }, 'not its own x, which a has');
+    assert.deepEqual(phase1([a, b], 'k', again), { ok: true, found: { value: 'y' } }, 'X must find y, not its own x');
     assert.deepEqual(phase2([a, b], 'k', again, 'y'), { ok: true });
     assert.deepEqual(runPaxos([a, c], 'k', ballotOf(1, X), 'x'), { value: 'y', ballot: ballotOf(4, X) });
   });
 
-  it('set and get: every version of a key is an instance of its own', () => {
+  it('every version of a key is a separate Paxos instance', () => {
     const all = startAcceptors(3);
     assert.equal(runPaxos(all, ['foo', 1], ballotOf(1, X), 'one')?.value, 'one');
     assert.equal(runPaxos(all, ['foo', 2], ballotOf(1, X), 'two')?.value, 'two');
     assert.equal(runPaxos(all, ['foo', 1], ballotOf(1, Y), 'other')?.value, 'one');
-    assert.equal(runPaxos(all.slice(0, 1), ['foo', 1], ballotOf(9, Y), 'other'), null, 'one of three is no quorum');
+    assert.equal(runPaxos(all.slice(0, 1), ['foo', 1], ballotOf(9, Y), 'other'), null, 'one of three is not a quorum');
   });
 });
 
-it('with null for a value runPaxos reads: it finds what is chosen, and chooses nothing where nothing was', () => {
+it('runPaxos with a null value reads the chosen value, and chooses nothing if there is none', () => {
   const all = startAcceptors(3);
   assert.deepEqual(runPaxos(all, 'k', ballotOf(1, X), null), { value: null, ballot: ballotOf(1, X) });
   assert.deepEqual(kinds(all, 'k'), ['nil', 'nil', 'nil']);
@@ -81,7 +81,7 @@ it('with null for a value runPaxos reads: it finds what is chosen, and chooses n
   assert.equal(runPaxos(all, 'k', ballotOf(3, X), null)?.value, 'y');
 });
 
-it('acceptors are served on ports: two of three are enough, one is not, and what is no request harms none', async () => {
+it('acceptors served over TCP need two of three for a quorum, and survive a malformed request', async () => {
   const servers = await PaxosRoles.serveAcceptors(3);
   const [a, b, c] = servers as [ServedAcceptor, ServedAcceptor, ServedAcceptor];
   try {
@@ -103,8 +103,8 @@ it('acceptors are served on ports: two of three are enough, one is not, and what
   }
 });
 
-describe('the three sequences', () => {
-  it('propose: accepted by its quorum, committed there, and by the third when it hears of it', () => {
+describe('proposing and repairing', () => {
+  it('a proposal is committed on the quorum that accepted it, and on the third acceptor once it accepts too', () => {
     const [a, b, c] = three();
     const ballot = ballotOf(1, X);
     runPaxos([a, b], 'k', ballot, 'v');
@@ -115,10 +115,10 @@ describe('the three sequences', () => {
     assert.deepEqual(statusOf(c, 'k'), { kind: 'committed', ballot, value: 'v' });
   });
 
-  it('repair: a replica without the value finds it by Prepare, has it accepted, and commits it everywhere', () => {
+  it('a replica without the value learns it from a Prepare, gets it accepted, and commits it everywhere', () => {
     const [a, b, c] = three();
     phase1([a, b], 'k', ballotOf(1, X));
-    accept(a, 'k', ballotOf(1, X), 'v'); // and then its proposer ends
+    accept(a, 'k', ballotOf(1, X), 'v'); // The proposer fails after this Accept.
     const repair = ballotOf(2, Y);
     const found = phase1([a, c], 'k', repair);
     assert.deepEqual(found, { ok: true, found: { value: 'v' } });
@@ -127,10 +127,11 @@ describe('the three sequences', () => {
     assert.deepEqual(kinds([a, b, c], 'k'), ['committed', 'committed', 'committed']);
   });
 
-  it('repair after a re-send: of two accepted ballots the higher one counts', () => {
+  it('a repair chooses the value of the higher of two accepted ballots', () => {
     const [a, b, c] = three();
     phase1([a, b], 'k', ballotOf(1, X));
-    accept(a, 'k', ballotOf(1, X), 'v1'); // its answer is lost: the client sends again, to another replica, with a value of its own
+    // The reply to this Accept is lost, so the client retries through another replica with a different value.
+    accept(a, 'k', ballotOf(1, X), 'v1');
     phase1([b, c], 'k', ballotOf(2, Y));
     accept(b, 'k', ballotOf(2, Y), 'v2');
     const repaired = runPaxos([a, b, c], 'k', ballotOf(3, X), 'mine');
@@ -139,7 +140,7 @@ describe('the three sequences', () => {
   });
 });
 
-it('bad counts and keys are invalid_value', () => {
+it('invalid counts and keys throw invalid_value', () => {
   assert.throws(
     () => startAcceptors(0),
     (error) => hasCode(error, 'invalid_value'),
@@ -150,7 +151,7 @@ it('bad counts and keys are invalid_value', () => {
   );
 });
 
-it('the status of an instance is asked of every member: nothing, accepted, committed, or no answer', async () => {
+it('instanceStatus reports the state of a key on every member', async () => {
   await withInside(async (cluster) => {
     await cluster.startSettled(1, 2, 3);
     const statuses = async (key: unknown): Promise<string[]> => {
@@ -170,7 +171,7 @@ it('the status of an instance is asked of every member: nothing, accepted, commi
   });
 });
 
-it('a served acceptor does not keep answers for who reads none', async (t) => {
+it('a served acceptor does not buffer unlimited replies for a client that reads none', async (t) => {
   const [server] = await PaxosRoles.serveAcceptors(1);
   assert.ok(server !== undefined);
   t.after(() => server.close());

@@ -1,10 +1,10 @@
-/** Where nothing is lost a watch tells no gap. */
+/** Tests that a watch reports no gap when no change was lost. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV, withLock } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 
-/** Values, and the kinds of other events, as n3 is told them from now on. */
+/** Starts a watch on n3. Returns an array that collects its values, and the kinds of its other events. */
 async function watchOnThird(cluster: TestCluster, what: unknown): Promise<readonly unknown[]> {
   const told: unknown[] = [];
   cluster.nodes[2].quorate.node.spawn(async () => {
@@ -15,7 +15,7 @@ async function watchOnThird(cluster: TestCluster, what: unknown): Promise<readon
 }
 
 for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
-  test(`the fence of a key that is not there, for ${JSON.stringify(what)}`, () =>
+  test(`fencing a missing key causes no gap in a watch of ${JSON.stringify(what)}`, () =>
     simulate({ seed: 1 }, async (cluster) => {
       const told = await watchOnThird(cluster, what);
       await cluster.nodes[0].run(() =>
@@ -29,7 +29,7 @@ for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
     }));
 
   for (const writers of [1, 2])
-    test(`${writers} writers who never pause, for ${JSON.stringify(what)}`, () =>
+    test(`continuous writes by ${writers} of the nodes cause no gap in a watch of ${JSON.stringify(what)}`, () =>
       simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
         const told = await watchOnThird(cluster, what);
         const count = async (): Promise<void> => {

@@ -1,4 +1,4 @@
-/** Watches of large values: many of one key, and those at which nothing happens. */
+/** Tests the flow control and memory use of watches, mainly with large values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Feed, Learned, type Fed } from '../../../../kv/bucket/learner/learner.ts';
@@ -20,7 +20,7 @@ function learn(learned: Learned, round: number, value: string = LARGE): void {
   learned.learned('k', { live: true, value, history } as Cell);
 }
 
-test('a large value goes to a few watchers in each turn, and to none that has left', async () => {
+test('a large value is sent to a few watchers per event loop turn, and not to a watcher that was removed', async () => {
   const learned = new Learned(realEnv);
   const sent: number[] = [];
   const feeds = Array.from({ length: 100 }, (_, i) => new Feed(KEY, 10, () => sent.push(i)));
@@ -33,7 +33,7 @@ test('a large value goes to a few watchers in each turn, and to none that has le
   assert.equal(sent.length, 99);
 });
 
-test('a node that does not read holds up no other, and finds a gap behind what was kept for it', async (t) => {
+test('a node that does not read blocks no other node, and gets a gap after its buffered events', async (t) => {
   t.mock.method(realEnv, 'setTimer', () => ({ cancel: () => undefined }));
   let drain = (): void => undefined;
   const drained = new Promise<void>((resolve) => (drain = resolve));
@@ -56,7 +56,7 @@ test('a node that does not read holds up no other, and finds a gap behind what w
   assert.deepEqual(far.slice(0, -1), near.slice(0, far.length - 1));
 });
 
-test('a connection that others keep full still brings what is watched', async () => {
+test('watch events are still delivered over a connection that other traffic keeps full', async () => {
   const learned = new Learned(realEnv, () => new Promise(() => undefined));
   const far: Fed[] = [];
   learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
@@ -64,7 +64,7 @@ test('a connection that others keep full still brings what is watched', async ()
   await until(() => far.length === 7);
 });
 
-test('a large value that stays is not read again, and a change that was not fed is still found', (t) =>
+test('polling does not read an unchanged large value again, but finds a change that the learner missed', (t) =>
   simulate({ nodes: 3 }, async (cluster) => {
     const told: number[] = [];
     const follow = async (): Promise<void> => {
@@ -82,7 +82,7 @@ test('a large value that stays is not read again, and a change that was not fed 
     assert.deepEqual(told, [1e6, 5]);
   }));
 
-test('many small values for many watchers take turns too', async () => {
+test('many small values for many watchers are spread over several event loop turns', async () => {
   const learned = new Learned(realEnv);
   let sent = 0;
   for (let i = 0; i < 1000; i++) learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
@@ -92,7 +92,7 @@ test('many small values for many watchers take turns too', async () => {
   await until(() => sent === 100_000);
 });
 
-test('what waits for a reader who takes nothing is bounded in bytes', async () => {
+test('the events that are buffered for a stalled reader are bounded in bytes', async () => {
   const learned = new Learned(realEnv);
   const queue = new EventQueue<number>(1000);
   let [sent, queued] = [0, 0];
@@ -105,7 +105,7 @@ test('what waits for a reader who takes nothing is bounded in bytes', async () =
   assert.deepEqual([sent, queued], [68, 68]);
 });
 
-test('the values of puts that have lost are not all kept for a watch', async () => {
+test('a learner retains only some of the large values of puts that were not chosen', async () => {
   const learned = new Learned(realEnv);
   const offer = (key: string, value: string = LARGE): WeakRef<Cell> => {
     const fast = { value } as Cell;
@@ -116,12 +116,12 @@ test('the values of puts that have lost are not all kept for a watch', async () 
   const small = offer('small', '');
   const offers = Array.from({ length: 100 }, (_, i) => offer(`${i}`));
   await afterTurn(realEnv);
-  memoryKept(); // which collects
+  memoryKept(); // This forces a garbage collection.
   const kept = offers.filter((one) => one.deref() !== undefined).length;
   assert.ok(learned.isWatched && small.deref() !== undefined && kept > 0 && kept < 40, `${kept}`);
 });
 
-test('a lane that has sent little holds nothing back, however long the turn takes', async () => {
+test('a lane that has sent few bytes is not throttled, however long the event loop turn takes', async () => {
   const learned = new Learned({ ...realEnv, yieldTurn: () => undefined });
   let sent = 0;
   learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));

@@ -1,4 +1,4 @@
-/** Many watches on one thread leave it its turns, and do not ask the same many times. */
+/** Tests that many watches on one thread do not block the event loop, and that they share identical requests. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LearnerServer } from '../../../../kv/bucket/learner/learner-server.ts';
@@ -17,7 +17,7 @@ async function follow(what: unknown, told: unknown[]): Promise<void> {
   for await (const event of PaxosKV.watch(what)) told.push(event.kind === 'value' ? event.value : event.kind);
 }
 
-test('what is fed to many watches at once is taken in many turns', async (t) => {
+test('an event for many watches is processed over several event loop turns', async (t) => {
   const alone = {
     clusterSize: 1,
     dataDir: null,
@@ -47,7 +47,7 @@ test('what is fed to many watches at once is taken in many turns', async (t) => 
 });
 
 for (const what of [{ key: 'k' }, { prefix: 'k' }])
-  test(`a hundred watches of ${JSON.stringify(what)} read its value a few times, and each has its own copy`, (t) =>
+  test(`a hundred watches of ${JSON.stringify(what)} share a few reads, and each gets its own copy of the value`, (t) =>
     simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
       await cluster.node('n1').run(() => kv.set('k', {}));
       const { mock } = t.mock.method(ProposerEngine.prototype, 'run');
@@ -58,7 +58,7 @@ for (const what of [{ key: 'k' }, { prefix: 'k' }])
       assert.ok(mock.callCount() < 10, `${mock.callCount()}`);
     }));
 
-test('nobody gets an answer that was asked for before he came, nor suffers from the end of another', async () => {
+test('a caller never shares a request that started before its call, or the failure or abort of another caller', async () => {
   const thread = {};
   const answers: ((value: string | Promise<string>) => void)[] = [];
   const stops = Array.from({ length: 6 }, () => new AbortController());
@@ -76,7 +76,7 @@ test('nobody gets an answer that was asked for before he came, nor suffers from 
 });
 
 for (const isFeeding of [true, false])
-  test(`a learner that does not answer in time is ${isFeeding ? 'kept while it feeds another watch' : 'given up'}`, (t) =>
+  test(`a learner that does not reply in time is ${isFeeding ? 'kept while it feeds another watch' : 'abandoned'}`, (t) =>
     simulate({ seed: 1, nodes: 2, clusterSize: 1 }, async (cluster) => {
       const told: unknown[] = [];
       await cluster.node('n2').run(() => void [follow('quiet', told), follow('busy', [])]);
@@ -96,7 +96,7 @@ for (const isFeeding of [true, false])
       assert.equal(told.includes('gap'), !isFeeding);
     }));
 
-test('a gap and a value that overfill a queue have both to be made up for', async () => {
+test('a queue that a gap and a value have overfilled has space again only after both were taken', async () => {
   const queue = new EventQueue<string>(1);
   let hasSpace = false;
   void queue.push('gap');
@@ -107,7 +107,7 @@ test('a gap and a value that overfill a queue have both to be made up for', asyn
   }
 });
 
-test('what a first look has told is not told again by a feed that lags by several lives of the key', () =>
+test('a value from the initial read is not reported again by a feed that lags by several incarnations of the key', () =>
   simulate({ nodes: 3, seeds: 1 }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     await n1.run(() => Promise.all(Array.from({ length: 120 }, (_, i) => kv.set(`p${i}`, 0))));
@@ -122,7 +122,7 @@ test('what a first look has told is not told again by a feed that lags by severa
     };
     const write = async (value: number | null): Promise<void> => {
       await n2.run(() => kv.update(key, () => value));
-      await cluster.advance(value === null ? 15_000 : 0); // until it is forgotten
+      await cluster.advance(value === null ? 15_000 : 0); // After a delete, wait until the key is purged.
     };
     await n1.run(() => read(1));
     await cluster.advance(500);

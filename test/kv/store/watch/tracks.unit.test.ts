@@ -1,4 +1,4 @@
-/** What a watcher tells of the cells it hears of, and which keys a selector takes. */
+/** Tests which events a watcher derives from the cells that it receives, and which keys a selector matches. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Feed, Learned, type Fed } from '../../../../kv/bucket/learner/learner.ts';
@@ -15,7 +15,7 @@ const ballot = (r: number): Ballot => ({ epoch: 1, round: r, proposer: 1 });
 const dead: Draft = { live: false, value: null, bind: null };
 const live = (value: unknown): Draft => ({ live: true, value, bind: null });
 
-/** The cells of a key that is changed at rounds 1, 2, ...; undefined: erased. */
+/** Returns the cells of a key that is changed in rounds 1, 2 and so on. The value `undefined` erases the key. */
 function line(...values: unknown[]): Cell[] {
   const cells: Cell[] = [];
   for (const [i, value] of values.entries()) {
@@ -36,7 +36,7 @@ function watched(...cells: (Cell | null)[]): unknown[] {
   return [...say(tracks.first('k', first)), ...rest.flatMap((cell) => say(tracks.take('k', cell)))];
 }
 
-/** A key and its cell, or nothing and why there is a gap. */
+/** Returns the key and its cell, or null and the reason for a gap. */
 const flat = (one: Fed): unknown[] => (one.kind === 'gap' ? [null, one.reason] : [one.key, one.cell]);
 
 describe('a watcher', () => {
@@ -49,11 +49,11 @@ describe('a watcher', () => {
     Cell,
   ];
 
-  it('tells every change once, in order, whatever it hears late or twice', () => {
+  it('reports every change once and in order, even if cells arrive late or twice', () => {
     assert.deepEqual(watched(a, b, a, b, c, b, gone, c, again, gone), ['a', 'b', 'c', 'erased', 'again']);
   });
 
-  it('tells the true gaps, and no others, however many have written the key before', () => {
+  it('reports only real gaps, however many proposers have written the key before', () => {
     let before: Cell | null = null;
     for (let proposer = 1; proposer < 40; proposer++) {
       const write = (n: number, over: Cell | null): Cell =>
@@ -66,34 +66,34 @@ describe('a watcher', () => {
     }
   });
 
-  it('tells nothing of a key that is not there', () => {
+  it('reports nothing for a missing key', () => {
     assert.deepEqual(watched(null), []);
     assert.deepEqual(watched(gone), []);
     assert.deepEqual(watched(null, null, a), ['a']);
   });
 
-  it('tells a gap where the history shows a change that it never heard of', () => {
+  it('reports a gap if the history shows a change that it did not receive', () => {
     assert.deepEqual(watched(a, c), ['a', 'gap missed', 'c']);
     assert.deepEqual(watched(null, b), ['gap missed', 'b']);
-    assert.deepEqual(watched(c, again), ['c', 'gap missed', 'again'], 'an end that was missed');
+    assert.deepEqual(watched(c, again), ['c', 'gap missed', 'again'], 'a missed erasure is a gap');
     assert.deepEqual(watched(b, gone), ['b', 'gap missed', 'erased']);
     assert.deepEqual(watched(gone, last), ['gap missed', 'last']);
   });
 
-  it('tells a gap when a key with a value is suddenly unknown, or begins a life without a past', () => {
+  it('reports a gap if a live key is suddenly unknown, or is recreated without a history', () => {
     const fresh = makeCell(live('fresh'), null, ballot(9));
     assert.deepEqual(watched(a, null), ['a', 'gap forgotten', 'erased']);
     assert.deepEqual(watched(a, fresh), ['a', 'gap missed', 'fresh']);
-    assert.deepEqual(watched(c, gone, null, fresh), ['c', 'erased', 'fresh'], 'it knew that it had ended');
+    assert.deepEqual(watched(c, gone, null, fresh), ['c', 'erased', 'fresh'], 'a reported erasure causes no gap');
   });
 
-  it('tells one gap, not two, of what is found after it', () => {
+  it('does not report a second gap for the first change that it finds after a gap', () => {
     const tracks = new Tracks();
     tracks.first('k', a);
     tracks.open();
     assert.deepEqual(say(tracks.take('k', c)), ['c']);
     tracks.open();
-    assert.deepEqual(say(tracks.take('k', c)), [], 'what was told already');
+    assert.deepEqual(say(tracks.take('k', c)), [], 'a cell is not reported twice');
     assert.deepEqual(say(tracks.take('k', again)), ['gap missed', 'again']);
   });
 });
@@ -109,7 +109,7 @@ describe('a learner', () => {
   const accept = (cell: Cell, r: number) =>
     ({ kind: 'accept', epoch: 1, key: 'k', ballot: ballot(r), cell, next: null }) as const;
 
-  it('feeds the ancestors of a chosen cell that passed by, and knows them by its history', async () => {
+  it('feeds the ancestors of a chosen cell that it saw offered, and identifies them by the history', async () => {
     const learned = new Learned(realEnv);
     const lists = fed(learned);
     const stranger = makeCell(live('never chosen'), cells[0], { epoch: 1, round: 2, proposer: 9 });
@@ -124,7 +124,7 @@ describe('a learner', () => {
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1], 'k', cells[3], 'k', null]]);
   });
 
-  it('finds all that was offered also when the history is full of former writers', async () => {
+  it('finds all offered ancestors even if the history is full of former writers', async () => {
     const all: Cell[] = [];
     for (let round = 1; round <= 24; round++)
       all.push(makeCell(live(round), all.at(-1) ?? null, { ...ballot(round), proposer: Math.min(round, 20) }));
@@ -136,7 +136,7 @@ describe('a learner', () => {
     assert.deepEqual(lists, [all.slice(20).flatMap((cell) => ['k', cell])]);
   });
 
-  it('has no work with those who watch other keys', async (t) => {
+  it('does no work for the watchers of other keys', async (t) => {
     const learned = new Learned(realEnv);
     const other = new Feed({ kind: 'key', key: 'other' }, 1, () => undefined);
     const used = [t.mock.method(other, 'selects'), t.mock.method(other, 'flush')];
@@ -147,7 +147,7 @@ describe('a learner', () => {
     assert.deepEqual([lists.length, ...used.map(({ mock }) => mock.callCount())], [1, 0, 0]);
   });
 
-  it('tells who does not keep up that something was dropped, once there is room again', async () => {
+  it('reports an overflow gap to a slow watcher once that watcher has capacity again', async () => {
     const learned = new Learned(realEnv);
     const lists: unknown[][] = [];
     const feed = new Feed({ kind: 'key', key: 'k' }, 2, (list) => lists.push(list.flatMap(flat)));
@@ -169,7 +169,7 @@ describe('a prefix', () => {
   };
   const long = tuple(...Array.from({ length: 300 }, (_, i) => i));
 
-  it('takes the keys of its own kind that begin with it', () => {
+  it('matches keys of the same type that start with it', () => {
     for (const [prefix, key] of [
       ['', ''],
       ['us', 'user'],
@@ -187,7 +187,7 @@ describe('a prefix', () => {
     }
   });
 
-  it('takes no others', () => {
+  it('does not match other keys', () => {
     for (const [prefix, key] of [
       ['user', 'us'],
       ['a', tuple('a')],
@@ -204,7 +204,7 @@ describe('a prefix', () => {
     }
   });
 
-  it('is a string, an array or a tuple', () => {
+  it('must be a string, an array or a tuple', () => {
     for (const bad of [7, null, { a: 1 }, new Map(), new Date(0), new Set(), atom('a'), undefined]) {
       const refused = createPrefix(bad, 'prefix');
       assert.equal(!refused.ok && refused.path, 'prefix');
@@ -212,7 +212,7 @@ describe('a prefix', () => {
   });
 });
 
-it('a read that is older than what was told is of a bucket that has begun anew; a feed is only late', () => {
+it('a read that is older than the last event means that the bucket restarted empty, but an older feed entry is ignored', () => {
   const [first, second] = line('a', 'b') as [Cell, Cell];
   const tracks = new Tracks();
   tracks.first('k', second);
@@ -224,7 +224,7 @@ it('a read that is older than what was told is of a bucket that has begun anew; 
 describe('a listing of a prefix', () => {
   const [one, two, ended] = line(1, 2, undefined) as [Cell, Cell, Cell];
 
-  it('shows a key that came and went untold, but none from before the watch', () => {
+  it('reveals a key that was created and erased unnoticed, but not a key that was erased before the watch', () => {
     const tracks = new Tracks();
     const cells = new Map([['old', ended]]);
     assert.deepEqual(tracks.news(cells, false), []);
@@ -234,11 +234,11 @@ describe('a listing of a prefix', () => {
     assert.deepEqual(tracks.news(cells, true), []);
   });
 
-  it('goes on with a life that it has read before the end of the former one was fed', () => {
+  it('continues with a new incarnation that it read before the feed reported the end of the previous one', () => {
     assert.deepEqual(watched(one, null, two, ended).slice(-2), [2, 'erased']);
   });
 
-  it('is not taken back by what was fed before it', () => {
+  it('is not undone by older entries from the feed', () => {
     const tracks = new Tracks();
     tracks.first('k', one);
     assert.deepEqual(tracks.news(new Map(), false), ['k']);

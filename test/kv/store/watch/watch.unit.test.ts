@@ -1,3 +1,4 @@
+/** Tests `PaxosKV.watch` on running clusters: the order of events, prefixes, gaps and cancellation. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { localBucket } from '../../../../kv/bucket/context.ts';
@@ -19,21 +20,21 @@ function startThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]
 async function next(watching: Watching): Promise<WatchEvent> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error('no event came')), 8000);
+    timer = setTimeout(() => reject(new Error('No watch event arrived within 8 s.')), 8000);
   });
   const result = await Promise.race([watching.next(), late]).finally(() => clearTimeout(timer));
   if (result.done === true) throw new Error('the watch has ended');
   return result.value;
 }
 
-/** Without versions, which depend on ballots. */
+/** Returns the next event without its version, which depends on ballots. */
 async function told(watching: Watching): Promise<unknown> {
   const event = await next(watching);
   if (event.kind === 'value') return [event.key, event.value];
   return event.kind === 'erased' ? [event.key, 'erased'] : `gap: ${event.reason}`;
 }
 
-/** A watch by a process of that node. */
+/** Starts a watch in a process on the given node. */
 function watchOn(quorate: Quorate, what: unknown): Watching {
   const events: WatchEvent[] = [];
   let isThere: (() => void) | null = null;
@@ -67,7 +68,7 @@ async function killed(quorate: Quorate, name: string): Promise<void> {
 
 const add = (value: number | null): number => (value ?? 0) + 1;
 
-test('a watch begins with the present value, and tells every change on every node in order', async () => {
+test('a watch starts with the current value and reports every change in order, on every node', async () => {
   await withInside(async (cluster) => {
     const nodes = await startThree(cluster);
     await kv.set('config', 0);
@@ -86,7 +87,7 @@ test('a watch begins with the present value, and tells every change on every nod
   });
 });
 
-test('also of changes that many make at once on all nodes nothing is missing', async () => {
+test('a watch misses none of many concurrent changes from all nodes', async () => {
   await withInside(async (cluster) => {
     const nodes = await startThree(cluster);
     const all = [...nodes.map((node) => watchOn(node, 'count')), watchOn(nodes[0], { prefix: 'co' })];
@@ -105,7 +106,7 @@ test('also of changes that many make at once on all nodes nothing is missing', a
   });
 });
 
-test('a membership change that requires a state transfer of all members is a gap', async () => {
+test('a membership change that requires a state transfer of all members causes a gap', async () => {
   await withInside(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await kv.set('key', 1);
@@ -122,7 +123,7 @@ test('a membership change that requires a state transfer of all members is a gap
   });
 });
 
-test('the end of a key is told, and its next life', async () => {
+test('a watch reports the erasure of a key and its next value', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     const watching = PaxosKV.watch('session');
@@ -160,7 +161,7 @@ test('a prefix selects strings by their beginning, tuples and arrays by their fi
         assert.equal(event.kind, 'value');
         if (event.kind === 'value') values.push(event.value as number);
       }
-      // nothing else is there: the next one is what is put now
+      // The next event is for the key that is put now, which shows that no other key matched.
       const later = Array.isArray(prefix) ? [...(prefix as unknown[]), 'later'] : `${String(prefix)}later`;
       const key = prefix instanceof tuple(1).constructor ? tuple(...(prefix as unknown[]), 'later') : later;
       await PaxosKV.put(key, 'later');
@@ -175,7 +176,7 @@ test('a prefix selects strings by their beginning, tuples and arrays by their fi
   });
 });
 
-test('a prefix hears of keys that come and go', async () => {
+test('a prefix watch reports keys that are created and erased', async () => {
   await withInside(async (cluster) => {
     const [, b] = await startThree(cluster);
     const watching = PaxosKV.watch({ prefix: 'job/' });
@@ -190,7 +191,7 @@ test('a prefix hears of keys that come and go', async () => {
   });
 });
 
-test('after its acceptor or learner was restarted a watch tells a gap, and goes on', async () => {
+test('a watch reports a gap and continues after its acceptor or learner restarts', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     await kv.set('key', 1);
@@ -206,7 +207,7 @@ test('after its acceptor or learner was restarted a watch tells a gap, and goes 
   });
 });
 
-test('what was changed while hints were lost is found by looking, and the changes between are a gap', async () => {
+test('polling finds changes whose hints were lost, and reports the skipped changes as a gap', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startThree(cluster);
     await kv.set('key', 1);
@@ -215,7 +216,7 @@ test('what was changed while hints were lost is found by looking, and the change
     const shared = localBucket(a.node.scheduler, 'PaxosKV');
     assert.ok(shared);
     const { learner } = shared;
-    Object.assign(shared, { learner: null }); // this node's acceptor tells nobody
+    Object.assign(shared, { learner: null }); // The acceptor on this node no longer notifies its learner.
     for (const value of [2, 3]) await b.node.run(() => kv.set('key', value));
     assert.equal(await told(watching), 'gap: missed');
     assert.deepEqual(await told(watching), ['key', 3]);
@@ -224,7 +225,7 @@ test('what was changed while hints were lost is found by looking, and the change
   });
 });
 
-test('a gap of a prefix does not stand for a later one of a key that had not changed', async () => {
+test('a gap in a prefix watch does not suppress a later gap for a key that had not changed', async () => {
   await withInside(async (cluster) => {
     const [a, b] = await startThree(cluster);
     await kv.set('key', 1);
@@ -236,13 +237,13 @@ test('a gap of a prefix does not stand for a later one of a key that had not cha
     assert.deepEqual(await told(watching), ['kin', 1]);
     Object.assign(localBucket(a.node.scheduler, 'PaxosKV') ?? assert.fail(), { learner: null });
     for (const value of [2, 3]) await b.node.run(() => kv.set('key', value));
-    // a look between the two finds 2
+    // The next event is a gap, or the value 2 if a poll ran between the two writes.
     assert.notDeepEqual(await told(watching), ['key', 3]);
     await watching.return?.();
   });
 });
 
-test('a reader that does not keep up costs a bounded number of events, finds a gap, and then the present value', async () => {
+test('a slow reader gets a bounded number of buffered events, then a gap, and then the current value', async () => {
   await withInside(async (cluster) => {
     await startThree(cluster);
     await kv.set('key', 0);
@@ -268,7 +269,7 @@ test('a reader that does not keep up costs a bounded number of events, finds a g
   });
 });
 
-test('a node that is no member watches what the members learn', async () => {
+test('a watch on a non-voting node reports the changes that the members learn', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     const surplus = await cluster.start(4, { peers: [cluster.name(1)] });
@@ -280,13 +281,13 @@ test('a node that is no member watches what the members learn', async () => {
     while (JSON.stringify(seen.at(-1)) !== '["key",4]') seen.push(await told(it));
     assert.ok(
       seen.every((one) => Array.isArray(one)),
-      `no gap: ${JSON.stringify(seen)}`,
+      `unexpected gap: ${JSON.stringify(seen)}`,
     );
     await it.return?.();
   });
 });
 
-test('a watch ends with its signal, with a break, with return and with the calling process, and leaves no process', async () => {
+test('a watch ends on abort, break, return or the exit of its caller, and leaves no subscription', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     await kv.set('key', 1);
@@ -317,7 +318,7 @@ test('a watch ends with its signal, with a break, with return and with the calli
   });
 });
 
-test('what cannot be watched is refused at the first next, and a bucket that is not here is no_bucket', async () => {
+test('invalid arguments and a missing bucket make the first next() of a watch reject', async () => {
   await withInside(async (cluster) => {
     const [a] = await startThree(cluster);
     const refused = (watching: Watching, code: string): Promise<void> =>
@@ -374,7 +375,7 @@ test('a watch works on the thread of its bucket and on another thread', async ()
   }
 });
 
-test('a key with a whole float is told and listed as that, and not as the key with the integer', () =>
+test('a whole float in a key stays a float in watch events and listings', () =>
   withInside(async (cluster) => {
     const [one] = await startThree(cluster);
     const key = ['t', float(1)];
@@ -383,6 +384,6 @@ test('a key with a whole float is told and listed as that, and not as the key wi
     assert.deepEqual(await one.node.run(() => PaxosKV.keys()), [key]);
   }));
 
-test('a callback is refused at once', () => {
+test('watch throws if it is given a callback', () => {
   assert.throws(() => PaxosKV.watch('key', String as never), { code: 'invalid_value', message: /for await/ });
 });
