@@ -38,8 +38,6 @@ export interface Command {
     | 'load'
     | 'resize'
     | 'replace'
-    | 'putUntilTold'
-    | 'told'
     | 'stop'
     | 'killThread'
     | 'openAll'
@@ -125,12 +123,6 @@ async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknow
     case 'resize':
       await Cluster.resizeCluster(key as number, { timeoutMs: 120_000 });
       return true;
-    case 'putUntilTold':
-      putting = putAll(String(key));
-      return true;
-    case 'told':
-      isTold = true;
-      return putting;
     case 'startBucket':
       buckets.set(String(key), await Bucket.startLink({ bucket: String(key), ...(value as object | undefined) }));
       return true;
@@ -198,20 +190,6 @@ function holdLock(key: unknown): Promise<AbortSignal> {
   return new Promise((resolve, reject) => {
     withLock(key, ({ signal }) => new Promise(() => resolve(signal))).catch(reject);
   });
-}
-
-let isTold = false;
-let putting: Promise<string[]> = Promise.resolve([]);
-
-/** Puts keys sequentially until it is stopped, and resolves with the keys that were acknowledged. */
-async function putAll(prefix: string): Promise<string[]> {
-  const acknowledged: string[] = [];
-  for (let i = 0; !isTold; i++) {
-    const result = await PaxosKV.put(`${prefix}${i}`, i).catch(() => null);
-    if (result?.ok === true) acknowledged.push(`${prefix}${i}`);
-    await new Promise((done) => setTimeout(done, 2));
-  }
-  return acknowledged;
 }
 
 /** Puts `count` new keys with `outstanding` puts in flight, and measures the throughput and CPU time. */
