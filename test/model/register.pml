@@ -1,23 +1,23 @@
 /*
- * The register protocol (kv/paxos/PROTOCOL.md) for one key, in Promela: three members, two proposers, one change of the
- * configuration. The numbers in the comments are those of its rules.
+ * The register protocol (kv/paxos/PROTOCOL.md) for one key, with three members, two proposers and one configuration
+ * change. Comments cite its rules.
  *
- * The network is what has been sent: a request can arrive at any member at any later time, again, or never, in any
- * order. A reply is kept until its proposer goes on, which it may do with any quorum of them.
+ * The network is the set of all requests that were sent. A request may arrive at any member at any later time,
+ * repeatedly, or never. A reply is kept until its proposer continues, which it may do with any quorum of replies.
  *
- * Asserted, in every state that can be reached:
- * - `checkChosen`: what is chosen is one lineage (9.3), so a life of the key has one value, and no operation is applied
- *   twice (1.2);
- * - `answer`: no answer is older than one that was given before its operation began (9.9). So nothing that was erased
- *   comes back (1.3), and a new life has a higher ballot than those before it (1.4);
- * - `choose`: what is known to be chosen is (3.8).
+ * Asserted in every reachable state:
+ * - `checkChosen`: the chosen cells form one lineage (9.3), so an incarnation of the key has one value. No operation is
+ *   applied twice (1.2).
+ * - `answer`: no answer is older than an answer that was given before its operation began (9.9). An erased value
+ *   therefore never returns (1.3), and a new incarnation has a higher ballot than all earlier ones (1.4).
+ * - `choose`: a cell that is known to be chosen really is chosen (3.8).
  *
- * Not here: changes and their next ballots (3.4, 3.16), what a cell is bound to (5: what a member holds may be erased at
- * any time), and the limit of a cell's history (2.4). The only change of the configuration is one replacement, so that
- * reads and retries meet inherited acceptances. membership.pml models the other steps.
+ * Not modeled: changes and their next ballots (3.4, 3.16), lifetimes (5; any value may be erased at any time), and the
+ * limit of a cell's history (2.4). The only configuration change is one replacement, so that reads and retries meet
+ * inherited acceptances. membership.pml models the other steps.
  *
- * `-DOFF=306` switches rule 3.6 off, and must fail. So must `-DREACH=FORGOTTEN`, which asserts that this never happens.
- * `spin -t register.pml`, with the same definitions, then tells how it came about. register.soak.test.ts has them all.
+ * `-DOFF=306` disables rule 3.6, and `-DREACH=FORGOTTEN` asserts that no key is ever purged. Both searches must fail.
+ * `spin -t register.pml`, with the same definitions, then prints the steps. register.soak.test.ts lists all searches.
  */
 
 #ifndef OFF
@@ -34,7 +34,7 @@
 #define READ_AFTER_ERASE 4
 #define JOINER_DECIDES 5
 
-/* What the proposers do, one after the other, and whether the configuration changes meanwhile. */
+/* The operations that each proposer runs in order, and whether the configuration changes meanwhile. */
 #define PUT 1
 #define ERASE 2
 #define READ 3
@@ -49,18 +49,18 @@
 #ifndef CHANGE
 #define CHANGE 0
 #endif
-/* How many ballots both use together. */
+/* The number of ballots that the two proposers may use in total. */
 #ifndef ATTEMPTS
 #define ATTEMPTS 3
 #endif
 
-/* Sets of small numbers are the bits of one number. */
+/* Sets of small numbers are bit masks. */
 #define has(set, x) (((set) >> (x)) & 1)
 #define only(x) (1 << (x))
 #define isMany(set) (((set) & ((set) - 1)) != 0)
 #define max(x, y) ((x) > (y) -> (x) : (y))
 
-/* 2.1: (epoch, round, proposer), numbered in their order from 1; 0 is none. */
+/* 2.1: ballots (epoch, round, proposer) are numbered in their order from 1; 0 means none. */
 #define PROPOSERS 2
 #define LAST 12
 #define PER_EPOCH (CHANGE -> 6 : 12)
@@ -79,13 +79,13 @@
 #define membersOf(e) ((e) == 1 -> 7 : 11)
 #define isQuorum(set) isMany(set)
 
-/* An acceptance, by its ballot and whether it was a fast one (3.3); 0 is none. There is one cell for each (9.2). */
+/* An acceptance encodes its ballot and whether it was fast (3.3); 0 means none. It determines one cell (9.2). */
 #define classic(b) (2 * (b))
 #define fast(b) (2 * (b) + 1)
 #define isFast(a) ((a) & 1)
 #define ballotOf(a) ((a) / 2)
 
-/* 2.4: a cell is the set of the ballots that changed it, with LIVE unless it is a tombstone. Its value is the last put's. */
+/* 2.4: a cell is the set of the ballots that changed it, plus LIVE unless it is a tombstone. The last put is its value. */
 #define LIVE 1
 #define changesOf(cell) ((cell) & ~LIVE)
 #define cellAt(a) (isFast(a) -> LIVE | only(ballotOf(a)) : written[ballotOf(a)])
@@ -94,7 +94,7 @@
 #define isChosen(a) \
   (isFast(a) && !isOff(307) -> accepters[a] == membersOf(epochOf(ballotOf(a))) : isQuorum(accepters[a]))
 
-/* 2.2, 2.3: nothing is known of the key while `promised` is 0. */
+/* 2.2, 2.3: the member has no entry for the key while `promised` is 0. `floor` is the low-water mark. */
 typedef Member {
   unsigned epoch : 2;
   unsigned promised : 4;
@@ -116,11 +116,11 @@ typedef Proposing {
   unsigned kind : 2;
   unsigned phase : 2;
   unsigned ballot : 4;
-  unsigned answered : 4; /* whose replies are there */
-  unsigned life : 4;     /* what is to be erased */
-  unsigned since : 5;    /* the newest answer when it began */
+  unsigned answered : 4; /* the members that have replied */
+  unsigned life : 4;     /* the incarnation to erase */
+  unsigned since : 5;    /* the newest answer when the operation began */
   unsigned result : 5;
-  short offers           /* 3.12 */
+  short offers           /* 3.12: the ballots at which the operation has offered its change */
 };
 
 Member member[MEMBERS];
@@ -128,24 +128,24 @@ Proposing proposer[PROPOSERS];
 Reply reply[8]; /* MEMBERS for each proposer */
 #define replyTo(p, m) reply[(p) * MEMBERS + (m)]
 
-/* What was sent: Prepare, with a fast cell, Accept and its cell. Who has accepted what follows from the replies. */
+/* The ballots of the requests that were sent, the cell of each Accept, and the members that made each acceptance. */
 short prepares, fasts, accepts;
 short written[LAST + 1];
 byte accepters[2 * LAST + 2];
 
-/* For the assertions. An answer is twice the ballot that created the value, and one more when that has ended. */
+/* For the assertions. An answer is twice the ballot that created the value, plus 1 if the value has been erased. */
 byte newestAnswer;
 short forgottenAt, firstOffers;
 
-byte mergedFrom; /* the first of two, as a set */
+byte mergedFrom; /* the first of D's two sources, as a set */
 byte attempts;
-byte b, quorum; /* of the step that is being done, else 0 */
+byte b, quorum; /* the arguments of the current step, and 0 between steps */
 bool isHinted;
-/* Kept for the length of a d_step only: pan does not restore what is hidden. */
+/* These are valid only within one d_step, because pan does not restore hidden variables. */
 hidden short i, j, k, found, cell, changes, oldest;
 hidden byte choice, isKnown, isUnanimous, isForgotten, holders;
 
-/* 9.3: of any two chosen cells the later one has the changes of the earlier, or a forgotten tombstone lies between. */
+/* 9.3: of any two chosen cells, the later contains the changes of the earlier, unless a purge lies between them. */
 inline checkChosen() {
   changes = 0;
   for (i : 2 .. 2 * LAST + 1) {
@@ -163,7 +163,7 @@ inline checkChosen() {
     :: else
     fi
   }
-  /* 1.2: one operation's offers are those of its proposer from a first one to before the next. */
+  /* 1.2: no operation is applied twice. Its offers run from its first offer up to its proposer's next first offer. */
   for (i : 1 .. LAST) {
     if
     :: has(changes, i) ->
@@ -200,17 +200,17 @@ inline sendReply(m, p) {
   found = member[m].accepted;
   replyTo(p, m).accepted = found;
   replyTo(p, m).floorBefore = (member[m].promised == 0 -> member[m].floor : member[m].floorBefore);
-  /* 3.8: not inherited, and of this epoch */
+  /* 3.8: an acceptance counts only if it is of this epoch and was not inherited. */
   replyTo(p, m).isOwn = has(accepters[found], m) && epochOf(ballotOf(found)) == member[m].epoch;
   proposer[p].answered = proposer[p].answered | only(m)
 }
 
-/* 3.1, 7.3, 7.4: D is in epoch 2 when it has merged. */
+/* 3.1, 7.3, 7.4: D enters epoch 2 when its state transfer is complete. */
 #define isActive(m, e) (has(membersOf(e), m) && (member[m].epoch == e || isOff(301) && member[m].epoch > e))
 /* 3.2, 3.4 */
 #define isAllowed(m, x) \
   (member[m].promised != 0 -> x >= member[m].promised || isOff(304) : x >= member[m].floor || isOff(603))
-/* Whether the request can arrive and would do something. */
+/* Whether the request can arrive and would have an effect. */
 #define getsPrepare(m, x) (has(prepares, x) && isActive(m, epochOf(x)) && isAllowed(m, x) && \
   (member[m].promised != x || member[m].accepted == fast(x) && !has(accepters[fast(x)], m)))
 #define getsAccept(m, x) (has(accepts, x) && isActive(m, epochOf(x)) && isAllowed(m, x) && \
@@ -220,7 +220,7 @@ inline sendReply(m, p) {
   (accepters[classic(x)] == membersOf(epochOf(x)) || isOff(601) && isQuorum(accepters[classic(x)])) && \
   isActive(m, epochOf(x)) && member[m].accepted == classic(x) && (member[m].promised == x || isOff(602)))
 
-/* Forgets what cannot matter any more: requests that everybody refuses, and votes for what will never be chosen. */
+/* Reduces the state space: drops requests that all members refuse, and acceptances that can never be chosen. */
 #define mayTake(m, x) (has(membersOf(epochOf(x)), m) && (member[m].epoch == 0 || isOff(602) || \
   (member[m].epoch <= epochOf(x) || isOff(301)) && isAllowed(m, x)))
 inline tidy() {
@@ -300,7 +300,7 @@ inline merge(m) {
   fi
 }
 
-/* 3.6, 3.8: what the replies of `quorum` allow. */
+/* 3.6, 3.8: computes the choice among the replies of `quorum`, and whether it is known to be chosen. */
 inline choose(p) {
   choice = 0;
   isUnanimous = true;
@@ -355,13 +355,13 @@ inline finish(p) {
   clearReplies(p)
 }
 
-/* 0: there is nothing, and there never was or it was forgotten. */
+/* Checks and records the result of an operation. 0 means that the key never existed or was purged. */
 inline answer(p, what) {
   found = what;
   printf("proposer %d answers %d\n", p, found);
   if
   :: found == 0 && proposer[p].since != 0 ->
-    /* Then what there was when it began has ended: somebody must have erased it. */
+    /* The value that existed when the operation began is gone, so some operation must have erased it. */
     found = proposer[p].since | 1;
     isForgotten = has(proposer[p].since, 0);
     for (i : 1 .. LAST) {
@@ -396,7 +396,7 @@ inline offer(p) {
   proposer[p].offers = proposer[p].offers | only(proposer[p].ballot)
 }
 
-/* The answer that tells of `cell`: its last change was a put, or an erase of what the last but one had put. */
+/* Sets `found` to the answer for `cell`. Its last change is a put, or the erase of the put before it. */
 inline describe() {
   found = LAST;
   do
@@ -420,7 +420,7 @@ inline decide(p) {
   choose(p);
   changes = proposer[p].offers & ~only(proposer[p].ballot);
   oldest = changes & -changes;
-  /* Nothing of its own can still win. */
+  /* A retry may answer without writing only if none of its earlier offers can still be chosen. */
   isKnown = isKnown && (changes == 0 || !isFast(choice) && changes < only(ballotOf(choice)));
   isForgotten = false;
   for (i : 0 .. MEMBERS - 1) {
@@ -492,7 +492,7 @@ inline decideRead(p) {
   fi
 }
 
-/* 5.1: what ends is noticed by a member that has it: the newest. */
+/* 5.1: an erase targets the newest acceptance that any member holds. */
 #define newestHeld max(max(member[A].accepted, member[B].accepted), max(member[C].accepted, member[D].accepted))
 inline begin(p) {
   proposer[p].kind = proposer[p].plan & 3;
@@ -528,7 +528,7 @@ inline attempt(p) {
   printf("proposer %d attempts %d, operation %d\n", p, b, proposer[p].kind)
 }
 
-/* One of the ballots 1 to 12, for which the condition holds; the step after it has it in `b`. */
+/* Chooses any ballot from 1 to 12 for which the condition holds, and passes it to the next step in `b`. */
 #define ANY(gets, m) \
   :: gets(m, 1) -> b = 1 :: gets(m, 2) -> b = 2 :: gets(m, 3) -> b = 3 :: gets(m, 4) -> b = 4 \
   :: gets(m, 5) -> b = 5 :: gets(m, 6) -> b = 6 :: gets(m, 7) -> b = 7 :: gets(m, 8) -> b = 8 \
@@ -551,7 +551,7 @@ end:
     }
   :: atomic {
       if ANY(getsForget, m) fi;
-      d_step { printf("%c forgets %d\n", 'A' + m, b); onForget(m); tidy(); b = 0 }
+      d_step { printf("%c purges %d\n", 'A' + m, b); onForget(m); tidy(); b = 0 }
     }
   :: d_step { getsRead(m, 0) -> sendReply(m, 0); b = 0 }
   :: d_step { getsRead(m, 1) -> sendReply(m, 1); b = 0 }
@@ -575,7 +575,7 @@ end:
   od
 }
 
-/* 2.3, 3.15: above its last one, and not further above all others than by one round; or the first of the new epoch. */
+/* 2.3, 3.15: a ballot is above the proposer's last, and at most one round above all others or first in its epoch. */
 #define canUse(p, x) (x > proposer[p].ballot && \
   (x <= max(proposer[0].ballot, proposer[1].ballot) + PROPOSERS || CHANGE && x <= PER_EPOCH + PROPOSERS && x > PER_EPOCH))
 #define canBegin(operation) \
@@ -585,7 +585,7 @@ end:
 #define without(p, m) proposer[p].answered & ~only(m)
 #define canMiss(p, m) has(proposer[p].answered, m) && isQuorum(without(p, m))
 
-/* The replies of which quorum have come, and whether one brought the hint that the choice is chosen. */
+/* Chooses the quorum whose replies have arrived, and whether a reply carries the hint that its cell is chosen. */
 inline receive(p) {
   if
   :: quorum = proposer[p].answered
@@ -603,7 +603,7 @@ inline receive(p) {
 proctype Proposer(byte p) {
 end:
   do
-  /* An operation begins, or waits no longer and tries again. */
+  /* An operation begins, or times out and retries. */
   :: atomic { if ANY(canAttempt, p) fi; d_step { attempt(p); b = 0 } }
   :: atomic {
       proposer[p].phase == READING && isQuorum(proposer[p].answered) -> receive(p);
@@ -613,7 +613,7 @@ end:
       proposer[p].phase == PREPARING && isQuorum(proposer[p].answered) -> receive(p);
       d_step { decide(p); quorum = 0; isHinted = false }
     }
-  /* 3.7; a fast value also when the Accept is on its way */
+  /* 3.7. A fast value can also become chosen while the Accept is in flight. */
   :: d_step {
       proposer[p].phase == ACCEPTING && isChosen(classic(proposer[p].ballot)) -> answer(p, proposer[p].result); b = 0
     }

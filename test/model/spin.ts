@@ -13,15 +13,13 @@ const run = promisify(execFile);
 export function skipWithoutSpin(): string | false {
   if (process.env['CI'] === 'true') return false;
   const missing = ['spin', 'cc'].filter((command) => spawnSync(command, ['-V']).error !== undefined);
-  return (
-    missing.length > 0 && `there is no \`${missing.join('` and no `')}\` on the path (with CI=true this is a failure)`
-  );
+  return missing.length > 0 && `missing from PATH: ${missing.join(', ')} (with CI=true this is a failure)`;
 }
 
 export interface Search {
   readonly errors: number;
   readonly states: number;
-  /** What the model prints on the way to the error. */
+  /** The output of the model on the path to the error. */
   readonly trail: string;
 }
 

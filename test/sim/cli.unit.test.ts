@@ -1,4 +1,4 @@
-/** The command of the simulations: its settings, recordings, and how failing runs are made smaller. */
+/** Tests the parts of the simulator's CLI: option parsing, recordings and the shrinking of failing runs. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { describeKnobs, readKnobs, readOptions, UsageError } from './cli/options.ts';
@@ -12,7 +12,7 @@ const report = (violation: string | null): ScenarioReport => {
   return { violation, parameters: 'none', counts: {}, events: 3, digest: '0' };
 };
 
-/** Prints three events; `line` gives the second. */
+/** Creates a scenario that prints three events. `line` returns the second event. */
 function printing(line: () => string): Scenario {
   return {
     name: 'test/printing',
@@ -24,8 +24,8 @@ function printing(line: () => string): Scenario {
   };
 }
 
-describe('the command line of the simulations', () => {
-  it('takes a name, a mode and a seed, each but the name optional', () => {
+describe('the command line of the simulator', () => {
+  it('parses a scenario name with an optional mode and seed, and rejects invalid options', () => {
     const { name, mode, seed } = readOptions(['losing/c1p1k1', 'record', '7']);
     assert.deepEqual([name, mode, seed], ['losing/c1p1k1', 'record', 7]);
     assert.deepEqual([readOptions(['all', '9']).mode, readOptions(['all', '9']).seed], ['void', 9]);
@@ -34,14 +34,14 @@ describe('the command line of the simulations', () => {
     assert.throws(() => readOptions(['all', '--no-such-option']), UsageError);
   });
 
-  it('prints settings in the form in which it reads them', () => {
+  it('prints settings in the format that it parses', () => {
     const knobs: Knobs = { loss: 0.25, op3: 0, op4: 0, op5: 0, op9: 0, op10: 1, keys: 1 };
     assert.equal(describeKnobs(knobs), 'keys=1,loss=0.25,op3-5=0,op9=0,op10=1');
     assert.deepEqual(readKnobs(describeKnobs(knobs)), knobs);
     assert.throws(() => readKnobs('loss'), UsageError);
   });
 
-  it('finds a scenario by its name, a group by the part before the slash, and all', () => {
+  it('finds scenarios by name, by group and with "all"', () => {
     assert.equal(findScenarios('all'), SCENARIOS);
     assert.deepEqual(findScenarios('no such scenario'), []);
     for (const scenario of SCENARIOS) assert.ok(findScenarios(scenario.name).includes(scenario));
@@ -50,11 +50,11 @@ describe('the command line of the simulations', () => {
 });
 
 describe('a recording', () => {
-  it('is the same when it is played again', async () => {
+  it('has the same events when it is replayed', async () => {
     for (const scenario of CORE_SCENARIOS) assert.equal(await compareTwice(scenario, 17), null, scenario.name);
   });
 
-  it('shows the first event that something else than the seed decided', async () => {
+  it('reports the first event that does not depend on the seed alone', async () => {
     let runs = 0;
     const difference = await compareTwice(
       printing(() => `run ${++runs}`),
@@ -65,7 +65,7 @@ describe('a recording', () => {
 });
 
 describe('a failing run', () => {
-  it('is shrunk to what it needs to fail', async () => {
+  it('is shrunk to the settings that it needs to fail', async () => {
     const drawn: Knobs = {
       loss: 0.3,
       delay: 15,

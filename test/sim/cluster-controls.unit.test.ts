@@ -1,4 +1,4 @@
-/** Whole clusters under virtual time, each with one rule switched off. */
+/** Checks that the cluster simulation finds a violation when a negative control disables a rule. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { isSoak } from '../kit/soak.ts';
@@ -7,15 +7,15 @@ import type { Scenario } from './scenario.ts';
 import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 
 /**
- * Controls that take more are run on demand: `npm run sim -- cluster/onlookers --off disputes-stand --seeds 1000`.
+ * Controls that need more seeds are run by hand: `npm run sim -- cluster/onlookers --off disputes-stand --seeds 1000`.
  */
 const SEEDS_OF_CONTROLS = 60;
 
-describe('the simulation of whole nodes', () => {
+describe('the cluster simulation', () => {
   const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= SEEDS_OF_CONTROLS);
   const quick = controls.filter(({ seedsMax }) => seedsMax <= 20).slice(0, 1);
   for (const control of isSoak ? controls : quick) {
-    it(`catches it within ${control.seedsMax} seeds of ${control.scenario} when this is off: ${control.rule}`, async () => {
+    it(`finds a violation within ${control.seedsMax} seeds of ${control.scenario} without the rule: ${control.rule}`, async () => {
       const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
       assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name, control.seedFrom), null);
     });

@@ -1,4 +1,4 @@
-/** Whole clusters under virtual time: they hold, and a seed decides everything. */
+/** Checks that simulated clusters keep their invariants, and that a run depends only on its seed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { compareTwice } from './cli/recording.ts';
@@ -8,13 +8,13 @@ import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 import type { Scenario } from './scenario.ts';
 import { unlessSoak } from '../kit/soak.ts';
 
-/** `npm run check` runs these and more by the command. More still: `npm run sim -- cluster --seeds 1000`. */
+/** The number of seeds per scenario. For a longer run, use `npm run sim -- cluster --seeds 1000`. */
 const SEEDS = 2;
 
-describe('a cluster of whole nodes', () => {
+describe('a simulated cluster', () => {
   for (const scenario of SCENARIOS) {
     const seeds = Math.max(1, SEEDS / (scenario.oneIn ?? 1));
-    it(`holds in ${seeds} seeds of ${scenario.name}`, async () => {
+    it(`keeps every invariant in ${seeds} seeds of ${scenario.name}`, async () => {
       assert.equal(await firstViolation(scenario, seeds), null);
     });
   }
@@ -25,7 +25,7 @@ describe('a cluster of whole nodes', () => {
     });
   }
 
-  it('differs at the first event that something else than the seed decides', async () => {
+  it('has different events for the same seed if the library calls Math.random', async () => {
     const replacement = {
       module: 'kv/bucket/acceptor/upkeep',
       from: 'eraseDelayMs(config, place, key, this.#shared.env.random())',

@@ -1,4 +1,4 @@
-/** The command of the simulations, run as a program. */
+/** Runs the simulator's CLI in a child process. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,8 +19,8 @@ function run(...args: readonly string[]): { code: number | null; out: string; er
   return { code: status, out: stdout, err: stderr };
 }
 
-describe('the command of the simulations, as a program', () => {
-  it('lists the scenarios without arguments, and the rules that can be switched off with --controls', () => {
+describe('the simulator CLI', () => {
+  it('lists the scenarios by default, and the negative controls with --controls', () => {
     const { code, out } = run();
     assert.equal(code, 0);
     for (const { name } of SCENARIOS) assert.ok(out.includes(name), name);
@@ -28,7 +28,7 @@ describe('the command of the simulations, as a program', () => {
     for (const { name } of CONTROLS) assert.ok(controls.includes(name), name);
   });
 
-  it('records a run, finds it the same again, and finds the event that is not', () => {
+  it('records and replays a run, and reports the first event that differs', () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-test-'));
     try {
       const file = join(folder, 'events');
@@ -45,7 +45,7 @@ describe('the command of the simulations, as a program', () => {
     }
   });
 
-  it('reports a violation with code 1, shrunk, and the command it prints finds it again', () => {
+  it('exits with code 1 on a violation, and prints commands that replay the original and the shrunk run', () => {
     const { code, err } = run('one-configuration', '--off', 'no-promise-check', '--seeds', '100');
     assert.equal(code, 1);
     const replay = /replay: npm run sim -- (.*)/g;
@@ -55,18 +55,18 @@ describe('the command of the simulations, as a program', () => {
     assert.notDeepEqual(commands[0], commands[1]);
   });
 
-  it('prints JSON on request: whether it held, and the counts', () => {
+  it('prints the result as JSON with --json', () => {
     const result = JSON.parse(run('shuffling/c1p1k1', '--seeds', '3', '--json').out) as Record<string, unknown>;
     assert.deepEqual([result['ok'], result['scenario'], result['seeds']], [true, 'shuffling/c1p1k1', 3]);
   });
 
-  it('refuses a wrong command line with code 2', () => {
+  it('exits with code 2 on invalid arguments', () => {
     assert.equal(run('no/such/scenario').code, 2);
     assert.equal(run('all', '--seeds', 'x').code, 2);
     assert.equal(run('everything', '--off', 'no-such-control').code, 2);
   });
 
-  it('soaks until it is told to stop, and then says what it did', async () => {
+  it('soaks until it receives SIGTERM, and then prints a summary', async () => {
     const child = spawn(process.execPath, [MAIN, 'soak', 'shuffling'], { stdio: ['ignore', 'pipe', 'inherit'] });
     let out = '';
     child.stdout.setEncoding('utf8').on('data', (text: string) => {

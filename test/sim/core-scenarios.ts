@@ -1,4 +1,7 @@
-/** The simulations of the pure cores: acceptor, proposer, state transfer, below what TCP promises. */
+/**
+ * The scenarios for the protocol cores, which are the pure acceptor, proposer and state transfer functions. Their
+ * network is less reliable than TCP.
+ */
 import { findControl } from './controls/index.ts';
 import { UsageError } from './cli/options.ts';
 import { loadCores } from './cores.ts';
@@ -13,7 +16,7 @@ import type { Knobs, Scenario, ScenarioOptions, ScenarioReport } from './scenari
 
 const loaded = new Map<string, Promise<Cores>>();
 
-/** The compiled cores, or a copy with these changes. Loaded once. */
+/** Loads the compiled cores, or a copy with these replacements, and caches the result. */
 function coresWith(replacements: readonly Replacement[]): Promise<Cores> {
   const name = JSON.stringify(replacements);
   let cores = loaded.get(name);
@@ -21,7 +24,7 @@ function coresWith(replacements: readonly Replacement[]): Promise<Cores> {
   return cores;
 }
 
-/** How many changes a cell remembers is a constant of the cores. */
+/** Limits the history of a cell to this length. The length is a constant, so the cores have to be patched. */
 function rememberOnly(history: number): readonly Replacement[] {
   if (history === CALM.history) return [];
   return [{ module: 'change', from: 'HISTORY_MAX = 16', to: `HISTORY_MAX = ${history}` }];
@@ -45,7 +48,7 @@ function parametersOf(shape: Shape, seed: number, knobs: Knobs): Parameters {
   return drawn as unknown as Parameters;
 }
 
-/** What makes a run simpler when there is less of it. Lowering the others only makes another run of it. */
+/** The parameters that make a run simpler when they are lowered. Lowering the others only produces a different run. */
 const SHRINKABLE = [
   ...(['members', 'surplus', 'keys', 'operations', 'clients', 'rounds', 'faultsMs', 'loss', 'duplication'] as const),
   ...([
@@ -61,7 +64,7 @@ const SHRINKABLE = [
   ...(['steps', 'bound', 'durable', 'forgets', 'rateError', 'skewMs', 'outside'] as const),
 ] satisfies readonly (keyof Parameters)[];
 
-/** Parameters, and every planned thing by its number. */
+/** Returns the shrinkable parameters, and one numbered setting for each planned operation, client and fault. */
 function knobsOf(shape: Shape, seed: number): Knobs {
   const parameters = parametersOf(shape, seed, {});
   const knobs: Record<string, number> = {};
@@ -81,7 +84,7 @@ function knobsOf(shape: Shape, seed: number): Knobs {
 
 function controlNamed(name: string): Control {
   const control = findControl(name);
-  if (control === undefined) throw new UsageError(`no control is called '${name}'; --controls lists them`);
+  if (control === undefined) throw new UsageError(`Unknown control '${name}'. List the controls with --controls.`);
   return control;
 }
 
@@ -89,7 +92,7 @@ async function runShape(shape: Shape, seed: number, options: ScenarioOptions): P
   const { print, knobs = {}, off } = options;
   const parameters = parametersOf(shape, seed, knobs);
   if (!isSensible(parameters)) {
-    return { violation: null, parameters: 'no sense', counts: {}, events: 0, digest: '' };
+    return { violation: null, parameters: 'invalid parameters', counts: {}, events: 0, digest: '' };
   }
   const control = off === undefined ? undefined : controlNamed(off);
   const switched = control?.replacements ?? [];
@@ -109,7 +112,10 @@ function scenario(shape: Shape): Scenario {
   };
 }
 
-/** Gryadka's tests are named after clients, proposers and keys: c2p1k2. Each client loops: read, change, write back. */
+/**
+ * Creates a scenario whose clients repeatedly read a key and write it back with compare-and-set. As in Gryadka's tests,
+ * the name gives the numbers of clients, proposers and keys, such as c2p1k2.
+ */
 function looping(
   name: string,
   about: string,
@@ -138,16 +144,16 @@ const lossy = (random: Random): Partial<Parameters> => ({ ...shuffled(random), l
 const parted = (random: Random): Partial<Parameters> => ({ ...shuffled(random), partitions: 1 + random.below(4) });
 
 export const CORE_SCENARIOS: readonly Scenario[] = [
-  looping('shuffling/c1p1k1', 'messages overtake each other: one client, one proposer, one key', shuffled),
-  looping('shuffling/c1p2k2', 'one client at two proposers, two keys', shuffled),
-  looping('shuffling/c2p1k2', 'two clients at one proposer, two keys', shuffled),
-  looping('shuffling/c2p2k1', 'two clients at two proposers, one key', shuffled),
-  looping('losing/c1p1k1', 'messages are lost: one client, one proposer, one key', lossy),
+  looping('shuffling/c1p1k1', 'reordered messages: one client, one proposer, one key', shuffled),
+  looping('shuffling/c1p2k2', 'reordered messages: one client, two proposers, two keys', shuffled),
+  looping('shuffling/c2p1k2', 'reordered messages: two clients, one proposer, two keys', shuffled),
+  looping('shuffling/c2p2k1', 'reordered messages: two clients, two proposers, one key', shuffled),
+  looping('losing/c1p1k1', 'lost messages: one client, one proposer, one key', lossy),
   looping('losing/c2p2k1.i', 'three acceptors with quorums of one', lossy, { mustFail: true, always: QUORUM_OF_ONE }),
-  looping('losing/c2p2k2', 'two clients at two proposers, two keys', lossy),
-  looping('losing/c6p2k2', 'six clients at two proposers, two keys', lossy),
-  looping('partitioning/c1p1k1', 'links break in both or one direction: one client, one proposer, one key', parted),
-  looping('partitioning/c2p2k2', 'two clients at two proposers, two keys', parted),
+  looping('losing/c2p2k2', 'lost messages: two clients, two proposers, two keys', lossy),
+  looping('losing/c6p2k2', 'lost messages: six clients, two proposers, two keys', lossy),
+  looping('partitioning/c1p1k1', 'one-way and two-way partitions: one client, one proposer, one key', parted),
+  looping('partitioning/c2p2k2', 'one-way and two-way partitions: two clients, two proposers, two keys', parted),
   looping('membership/c2p2k2.a3.a4', 'a fourth acceptor joins three', (random) => ({
     ...lossy(random),
     surplus: 1,
@@ -156,7 +162,7 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
     sizeMin: 3,
     sizeMax: 4,
   })),
-  looping('membership/c2p2k2.flux', 'acceptors join and leave all the time, three to four and back', (random) => ({
+  looping('membership/c2p2k2.flux', 'the cluster keeps changing between three and four acceptors', (random) => ({
     ...lossy(random),
     surplus: 2,
     steps: 12,
@@ -166,16 +172,20 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
     faultsMs: 800,
     rounds: 25,
   })),
-  looping('membership/c2p2k2.outside', 'the same, and the proposers are no members', (random) => ({
-    ...parted(random),
-    surplus: 2,
-    outside: 1,
-    steps: 8,
-    sizeMin: 2,
-    sizeMax: 4,
-    faultsMs: 800,
-  })),
-  looping('duplicating/c2p2k2', 'messages arrive twice, and late', (random) => ({
+  looping(
+    'membership/c2p2k2.outside',
+    'acceptors join and leave, and the proposers start as non-members',
+    (random) => ({
+      ...parted(random),
+      surplus: 2,
+      outside: 1,
+      steps: 8,
+      sizeMin: 2,
+      sizeMax: 4,
+      faultsMs: 800,
+    }),
+  ),
+  looping('duplicating/c2p2k2', 'messages are duplicated and delayed', (random) => ({
     ...shuffled(random),
     duplication: random.pick([0.1, 0.3, 0.6]),
     straggling: 0.2,
@@ -188,14 +198,14 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
     operations: 15,
     bound: 0.7,
   })),
-  looping('amnesia/c2p3k2', 'members lose all they had and come back by replacement', (random) => ({
+  looping('amnesia/c2p3k2', 'members lose their data and are replaced', (random) => ({
     ...lossy(random),
     surplus: random.below(2),
     amnesia: 4,
     steps: random.below(3),
     faultsMs: 900,
   })),
-  looping('amnesia/c2p4k2.all', 'all members lose all they had, and start anew and empty', (random) => ({
+  looping('amnesia/c2p4k2.all', 'all members lose their data, and the cluster restarts empty', (random) => ({
     ...shuffled(random),
     surplus: 1,
     loss: random.pick([0, 0.2]),
@@ -212,7 +222,7 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
   })),
   scenario({
     name: 'lifetimes',
-    about: 'keys bound to processes, nodes, times and other keys, which end; erased keys are forgotten',
+    about: 'keys are bound to processes, nodes, times and other keys, and are erased and purged',
     draw: (random) => ({
       ...drawOneConfiguration(random),
       keys: 3,
@@ -225,7 +235,7 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
   }),
   scenario({
     name: 'forgetting',
-    about: 'one key lives and dies again and again, with old messages about',
+    about: 'one key is repeatedly created, erased and purged while old messages are in flight',
     draw: (random) => ({
       ...drawOneConfiguration(random),
       members: 3,
@@ -262,12 +272,12 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
   }),
   scenario({
     name: 'one-configuration',
-    about: 'all faults at once on members that stay, parameters drawn from the seed',
+    about: 'network faults and restarts without membership changes, with random parameters',
     draw: drawOneConfiguration,
   }),
   scenario({
     name: 'everything',
-    about: 'all of the above at once, parameters drawn from the seed',
+    about: 'all faults and membership changes at once, with random parameters',
     draw: drawEverything,
   }),
 ];

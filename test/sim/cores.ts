@@ -1,7 +1,6 @@
 /**
- * The protocol cores a run is made with: the compiled ones, or a copy in which one rule is switched off.
- *
- * A negative control is a list of text replacements in the compiled modules (replace.ts).
+ * Loads the protocol cores for a run: either the compiled modules, or a copy in which a negative control has replaced
+ * some text (replace.ts).
  */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,7 +22,7 @@ export type Cores = typeof AcceptorModule &
   typeof ConfigModule;
 
 export interface Replacement {
-  /** Of `kv/paxos`, or `config` of `kv/membership`. */
+  /** A module of `kv/paxos`, or `config` for `kv/membership/config`. */
   readonly module: string;
   readonly from: string;
   readonly to: string;
@@ -46,7 +45,7 @@ export async function loadCores(replacements: readonly Replacement[] = []): Prom
   try {
     cpSync(join(COMPILED, 'paxos'), join(folder, 'paxos'), { recursive: true });
     mkdirSync(join(folder, 'membership'));
-    // The runtime is not copied: the copy's imports of it lead to the original.
+    // The runtime is not copied, so the copy imports the original runtime.
     for (const name of ['membership/config.js', 'hash.js', 'key-map.js']) {
       const text = readFileSync(join(COMPILED, name), 'utf8');
       writeFileSync(join(folder, name), text.replaceAll(/(?:\.\.\/)+runtime\//g, RUNTIME.href));

@@ -1,4 +1,4 @@
-/** Cells, messages and histories in words, for traces and violations. */
+/** Formats cells, messages and histories for traces and violation messages. */
 import { historyOf } from '../../kv/paxos/change.ts';
 import { describeBallot, isZero } from '../../kv/paxos/ballot.ts';
 import type { Cell, RegisterReply, RegisterRequest } from '../../kv/paxos/messages.ts';
@@ -16,7 +16,7 @@ export function describeHistory(operations: readonly HistoryOperation[]): string
     .map((o) => {
       const result =
         o.answeredAt === Infinity ? 'no answer' : o.result === undefined ? 'applied' : `[${String(o.result)}]`;
-      const target = o.kind === 'erase' ? ` of what ${o.target} created` : '';
+      const target = o.kind === 'erase' ? ` of the value that ${o.target} created` : '';
       const expected = o.kind === 'cas' ? ` over [${String(o.expected)}]` : '';
       return `  ${o.calledAt} to ${o.answeredAt}: ${o.kind} ${o.id}${target}${expected} -> ${result}`;
     })
@@ -33,7 +33,7 @@ export function describeMessage(m: RegisterRequest): string {
 export function describeReply(reply: RegisterReply): string {
   const head = `${reply.kind} ${describeBallot(reply.ballot)}`;
   if (reply.kind === 'nack') return `${head} promised ${describeBallot(reply.promised)}`;
-  if (reply.kind === 'oldEpoch') return `${head}: it is epoch ${reply.epoch}`;
+  if (reply.kind === 'oldEpoch') return `${head}: the current epoch is ${reply.epoch}`;
   if (reply.kind !== 'promise' && reply.kind !== 'state') return head;
   const chosen = reply.chosen ? ' chosen' : '';
   return `${head} holding ${reply.fast ? 'fast ' : ''}${describeBallot(reply.acceptedAt)} ${describeCell(reply.cell)}${chosen}`;

@@ -1,4 +1,4 @@
-/** Directed scripts: with the rule on they hold, with it off they break. */
+/** Checks that directed and random scripts pass with all rules, and fail when a control disables a rule. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Control } from './controls/control.ts';
@@ -11,18 +11,18 @@ import { isSoak } from '../kit/soak.ts';
 
 describe('a directed script', () => {
   for (const script of SCRIPTS) {
-    it(`holds: ${script.story}`, async () => {
+    it(`keeps every invariant in this schedule: ${script.story}`, async () => {
       assert.equal(play(script, await loadCores()), null);
     });
 
     const control = script.control === null ? undefined : findControl(script.control);
     if (control === undefined) continue;
-    it(`breaks when this is off: ${control.rule}`, async () => {
+    it(`finds a violation without the rule: ${control.rule}`, async () => {
       assert.notEqual(play(script, await loadCores(control.replacements), control.shell ?? []), null);
     });
   }
 
-  it('is about a rule that can be switched off', () => {
+  it('refers to an existing control', () => {
     for (const { control } of SCRIPTS) assert.ok(control === null || findControl(control) !== undefined, control ?? '');
   });
 });
@@ -37,13 +37,13 @@ describe('a random script', () => {
     return null;
   }
 
-  it('holds', async () => {
+  it('keeps every invariant', async () => {
     assert.equal(await firstViolation(isSoak ? 100_000 : 2000), null);
   });
 
   const rare = isSoak ? ['fast-during-transfer', 'votes-in-lost-epoch'] : [];
   for (const name of ['votes-two-steps-behind', ...rare]) {
-    it(`breaks with the control ${name}`, async () => {
+    it(`finds a violation with the control ${name}`, async () => {
       assert.notEqual(await firstViolation(300_000, findControl(name)), null);
     });
   }

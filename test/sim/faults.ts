@@ -1,7 +1,4 @@
-/**
- * What goes wrong in a run, and when: partitions, restarts of all kinds, steps of the membership. All of it from the
- * seed.
- */
+/** Schedules the faults of a core simulation from its seed: partitions, crashes, restarts and membership changes. */
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Random } from '../../kv/tools/testing/random.ts';
 import type { SimulatedNode } from './node.ts';
@@ -37,7 +34,7 @@ export class Faults {
     return nodes.length === 0 ? undefined : random.pick(nodes);
   }
 
-  /** A durable member's acceptor stops and starts on its store. */
+  /** Restarts the acceptor of a durable member from its synced state. */
   #restart(random: Random): void {
     const node = this.#up(random, ({ member }) => member.isDurable);
     if (node === undefined) return;

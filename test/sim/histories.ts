@@ -1,9 +1,10 @@
 /**
- * What clients called and were answered, and whether that can be: linearizable per key (history.ts), no rumour
- * contradicted, one creator per incarnation.
+ * Records the calls and results of clients, and checks three properties:
  *
- * The *rumour* check is Gryadka's: whatever any client has observed, all clients know at once; whoever asks later must
- * observe that version or a newer one. A version is the ballot of the newest change, so tokens that must grow do too.
+ * - The history of each key is linearizable (history.ts).
+ * - Reads are monotonic. Once any client has observed a version, every later call observes that version or a newer one.
+ *   A version is the ballot of the newest change, so this also covers fencing tokens. The check comes from Gryadka.
+ * - Each incarnation of a key is created by one operation.
  */
 import { historyOf } from '../../kv/paxos/change.ts';
 import { describeBallot, isLower, sameBallot, ZERO } from '../../kv/paxos/ballot.ts';
@@ -15,18 +16,18 @@ import type { Invariants } from './invariants.ts';
 import type { HistoryOperation, Value } from './linearizable.ts';
 
 interface Rumour {
-  /** The highest version that was observed, also of what is erased since. */
+  /** The highest version that was observed, even if the key has been erased since. */
   readonly version: Ballot;
-  /** The incarnation that was there when somebody looked last; null: nothing was. */
+  /** The live cell at that version, or null if the key did not exist. */
   readonly cell: Cell | null;
 }
 
 export interface Called {
   readonly key: Key;
   readonly operation: HistoryOperation;
-  /** What was known when it began. */
+  /** What clients had observed when the call began. */
   readonly known: Rumour;
-  /** How often all state had been lost by then. */
+  /** The number of times that the cluster had lost all state when the call began. */
   readonly losses: number;
 }
 
@@ -48,7 +49,7 @@ export class Histories {
     return { key, operation, known: this.#known.get(key) ?? NOTHING_KNOWN, losses: this.#losses };
   }
 
-  /** `cell` is what the answer is about; undefined when it does not tell. */
+  /** Records a result. `cell` is the cell that the result refers to, or undefined if the result does not include it. */
   answer(called: Called, result: Value | undefined, cell: Cell | null | undefined): void {
     this.#history.answer(called.operation, result);
     if (cell === undefined || called.losses !== this.#losses) return;
@@ -56,17 +57,17 @@ export class Histories {
     this.#spread(called.key, cell);
   }
 
-  /** It answered that it did not take effect: the history must be explained without it. */
+  /** Removes an operation that reported that it had no effect. The history must be linearizable without it. */
   withdraw(called: Called): void {
     this.#history.withdraw(called.key, called.operation);
   }
 
-  /** The newest live cell that anybody has seen. */
+  /** Returns the newest live cell that any client has observed. */
   known(key: Key): Cell | null {
     return this.#known.get(key)?.cell ?? null;
   }
 
-  /** All members lose what they hold: between `beginLoss` and `endLoss` every key becomes empty. */
+  /** Records that all members lose their data. Every key becomes empty between `beginLoss` and `endLoss`. */
   beginLoss(keys: readonly Key[]): readonly Called[] {
     return keys.map((key) => this.call(key, -1, 'lost'));
   }
@@ -86,25 +87,25 @@ export class Histories {
     if (cell === null || !cell.live) {
       const { cell: before } = known;
       if (before === null || this.#invariants.isErasable(key, before.created)) return;
-      throw new Violation(`${told}, but ${describeCell(before)} was observed before it began and never erased`);
+      throw new Violation(`${told}, but ${describeCell(before)} was observed before the call and was never erased`);
     }
     const version = versionOf(cell);
     if (isLower(version, known.version)) {
-      throw new Violation(`${told}, but version ${describeBallot(known.version)} was observed before it began`);
+      throw new Violation(`${told}, but version ${describeBallot(known.version)} was observed before the call`);
     }
     if (known.cell === null && !isLower(known.version, cell.created)) {
-      throw new Violation(`${told}, which was erased before it began`);
+      throw new Violation(`${told}, which was erased before the call`);
     }
     this.#checkCreator(key, cell);
   }
 
-  /** At most one value per incarnation: one operation created it. */
+  /** Checks that only one operation has created this incarnation. */
   #checkCreator(key: Key, cell: Cell): void {
     const creator = (cell.value as readonly number[])[0] as number;
     const name = `${key} ${describeBallot(cell.created)}`;
     const known = this.#creators.get(name);
     if (known !== undefined && known !== creator) {
-      throw new Violation(`${known} and ${creator} both created the incarnation ${name}`);
+      throw new Violation(`operations ${known} and ${creator} both created the incarnation ${name}`);
     }
     this.#creators.set(name, creator);
   }
@@ -112,7 +113,7 @@ export class Histories {
   #spread(key: Key, cell: Cell | null): void {
     const known = this.#known.get(key) ?? NOTHING_KNOWN;
     if (cell === null) {
-      // Nobody can tell when an answer without a cell was true; it is news only if what is known may be erased.
+      // A result without a cell has no version, so it cannot be ordered against the known version.
       return;
     }
     const version = versionOf(cell);

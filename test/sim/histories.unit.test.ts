@@ -1,4 +1,4 @@
-/** The judges of the simulation find what is wrong when it is shown to them by hand. */
+/** Feeds handwritten histories to the simulation's checkers, to show that they detect violations. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { firstConfig } from '../../kv/membership/config.ts';
@@ -29,18 +29,18 @@ function observe(histories: Histories, id: number, cell: Cell | null): void {
   histories.answer(called, cell !== null && cell.live ? (cell.value as number[]) : null, cell);
 }
 
-describe('the rumour of what was observed', () => {
+describe('the check for monotonic reads', () => {
   const old = created(1, ballot(2));
   const young = changed(old, 2, ballot(5));
 
-  it('is contradicted by an older version, and by nothing where nothing was erased', () => {
+  it('rejects an older version, and an empty result for a key that was never erased', () => {
     const { histories } = judges();
     observe(histories, 10, young);
     assert.throws(() => observe(histories, 11, old), Violation);
     assert.throws(() => observe(histories, 12, null), Violation);
   });
 
-  it('is not contradicted by the same version, a newer one, or an older one that was asked for before', () => {
+  it('accepts the same version, a newer version, and an older version for a call that began earlier', () => {
     const { histories } = judges();
     const early = histories.call('k', 9, 'read');
     observe(histories, 10, old);
@@ -49,7 +49,7 @@ describe('the rumour of what was observed', () => {
     histories.answer(early, [1], old);
   });
 
-  it('is contradicted by an erased incarnation that is read again', () => {
+  it('rejects a read of an incarnation that was already observed as erased', () => {
     const { histories, invariants } = judges();
     observe(histories, 10, old);
     for (const who of first.members) invariants.onObservation('k', old.created, who);
@@ -59,13 +59,13 @@ describe('the rumour of what was observed', () => {
     observe(histories, 13, created(3, ballot(9)));
   });
 
-  it('knows one creator per incarnation', () => {
+  it('rejects two creators of one incarnation', () => {
     const { histories } = judges();
     observe(histories, 10, old);
     assert.throws(() => observe(histories, 11, changed({ ...old, value: [8] }, 2, ballot(6))), Violation);
   });
 
-  it('ends when all members lost their state', () => {
+  it('starts over after all members have lost their state', () => {
     const { histories } = judges();
     const put = histories.call('k', 1, 'put');
     histories.answer(put, [1], old);
@@ -76,13 +76,13 @@ describe('the rumour of what was observed', () => {
 });
 
 describe('the invariants', () => {
-  it('refuse an erase without the observations of a quorum', () => {
+  it('reject an erase without the observations of a quorum', () => {
     const { invariants } = judges();
     invariants.onObservation('k', ballot(2), member('a'));
     assert.throws(() => invariants.onEraseProposed('k', ballot(2), 1), Violation);
   });
 
-  it('refuse r complete members that all lack a chosen value', () => {
+  it('reject r complete members that all lack a chosen value', () => {
     const { invariants } = judges();
     const [b, cell] = [ballot(1), created(1, ballot(1))];
     const entry: Entry = { ...NOTHING_HELD, promised: b, acceptedAt: b, cell, acceptedEpoch: 1, seen: null };
@@ -95,7 +95,7 @@ describe('the invariants', () => {
     invariants.checkCopies(first, acceptors);
   });
 
-  it('refuse one ballot for two attempts, two cells for one ballot, and an acceptance that nobody offered', () => {
+  it('reject one ballot for two attempts, two cells for one ballot, and an acceptance without an offer', () => {
     const { invariants } = judges();
     invariants.onBallot('k', ballot(1), 'x');
     assert.throws(() => invariants.onBallot('k', ballot(1), 'y'), Violation);
@@ -115,7 +115,7 @@ describe('the invariants', () => {
     assert.throws(() => invariants.onAccepted('k', entry, member('a')), Violation);
   });
 
-  it('refuse chosen cells that do not extend each other, unless a forgetting lies between', () => {
+  it('reject chosen cells that do not extend each other, unless the key was purged in between', () => {
     const choose = (invariants: Invariants, cell: Cell, b: Ballot): void => {
       invariants.onOffer('k', b, false, cell);
       const entry = {

@@ -1,7 +1,4 @@
-/**
- * Calls and answers of clients, per key, in the order in which they happened: judged by whether they can be put in a
- * line.
- */
+/** Records the calls and results of clients for each key in real-time order, and checks that they are linearizable. */
 import { describeHistory } from './describe.ts';
 import { Violation } from './invariants.ts';
 import { isLinearizable } from './linearizable.ts';
@@ -12,7 +9,10 @@ export class History {
   readonly #operations = new Map<Key, HistoryOperation[]>();
   #stamp = 0;
 
-  /** `target`: of an erase, the id of what created the incarnation. `expected`: of a cas, what was read. */
+  /**
+   * For an erase, `target` is the id of the operation that created the incarnation. For a compare-and-set, `expected`
+   * is the value that was read.
+   */
   call(key: Key, id: number, kind: HistoryOperation['kind'], target = -1, expected?: Value): HistoryOperation {
     const operation: HistoryOperation = {
       id,
@@ -32,7 +32,7 @@ export class History {
     operation.result = result;
   }
 
-  /** It answered that it did not take effect: the history must be explained without it. */
+  /** Removes an operation that reported that it had no effect. The history must be linearizable without it. */
   withdraw(key: Key, operation: HistoryOperation): void {
     const operations = this.#of(key);
     operations.splice(operations.indexOf(operation), 1);

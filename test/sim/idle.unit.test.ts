@@ -1,4 +1,4 @@
-/** What a settled cluster does that nobody uses: each event of a machine wakes its program. */
+/** Counts how often the nodes of an idle cluster wake up. Each simulated event on a machine is one wake-up. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { drawParameters } from './cluster/parameters.ts';
@@ -8,7 +8,10 @@ import { Random } from '../../kv/tools/testing/random.ts';
 
 const SETTLED_MS = 30_000;
 const SECONDS = 60;
-/** Looks at the cluster and its peers, sweeps of two buckets; and a sign of life from each of three others. */
+/**
+ * The limit per second. It allows for polls of the cluster and the peers, sweeps of two buckets, and heartbeats from
+ * three other nodes.
+ */
 const WAKES_MAX = 7;
 
 class WithLocks extends World {

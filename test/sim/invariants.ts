@@ -1,7 +1,7 @@
 /**
- * The watcher of the registers: sees every offer, acceptance, observation and configuration, and throws a `Violation`
- * at the first one that breaks the protocol's invariants (PROTOCOL.md, 9). What clients may see of it is
- * judged in `histories.ts`.
+ * Checks the invariants of the protocol (PROTOCOL.md, 9). The checker sees every offer, acceptance, observation and
+ * configuration, and throws a `Violation` at the first one that breaks an invariant. histories.ts checks the results
+ * that clients see.
  */
 import { historyOf, newestChange } from '../../kv/paxos/change.ts';
 import { compareBallots, describeBallot, isLower, isZero, sameBallot, ZERO } from '../../kv/paxos/ballot.ts';
@@ -22,7 +22,7 @@ import type {
 
 export class Violation extends Error {}
 
-/** Whatever else a run throws counts as one too, with where it came from. */
+/** Returns the message of a violation. Any other error also counts as a violation, and is reported with its stack. */
 export function violationOf(error: unknown): string {
   return error instanceof Violation ? error.message : `${String(error)}\n${(error as Error).stack ?? ''}`;
 }
@@ -47,7 +47,7 @@ export function findStaleVersion(
   return null;
 }
 
-/** What an acceptor showed before a step. */
+/** The state of an acceptor before a step. */
 export interface Before {
   readonly p: Ballot | null;
   readonly ab: Ballot | null;
@@ -65,21 +65,21 @@ interface Offered {
 }
 
 export class Invariants {
-  /** Configuration e at index e - 1. */
+  /** The configuration of epoch e is at index e - 1. */
   readonly configs: Config[] = [];
   readonly #offered = new Map<string, Offered>();
   readonly #ballots = new Map<string, unknown>();
   readonly #observers = new Map<string, Set<string>>();
   readonly #forgotten = new Map<Key, Ballot>();
-  /** `key ver` of cells that were erased for good: a chosen tombstone lies over them. */
+  /** The incarnations for which an erase has been proposed, as the key followed by the ballot. */
   readonly #erased = new Set<string>();
 
-  /** A configuration was decided. */
+  /** Records a decided configuration. */
   onConfig(config: Config): void {
     this.configs.push(config);
   }
 
-  /** At most r - 1 of the complete members of that configuration lack a chosen value (7.1). */
+  /** Checks that at most r - 1 complete members of the configuration lack a chosen value (7.1). */
   checkCopies(config: Config, complete: readonly Acceptor[]): void {
     for (const [key, chosen] of this.#chosenByKey()) {
       const newest = chosen.at(-1) as Offered;
@@ -93,7 +93,7 @@ export class Invariants {
     }
   }
 
-  /** An attempt begins: its ballot must be its own. */
+  /** Checks that no other operation has used this ballot. */
   onBallot(key: Key, b: Ballot, attempt: unknown): void {
     const name = describeBallot(b);
     const owner = this.#ballots.get(name);
@@ -107,20 +107,23 @@ export class Invariants {
     if (known === undefined) {
       this.#offered.set(name, { key, b, fast, cell, accepted: new Set(), isChosen: false });
     } else if (known.cell !== cell && describeCell(known.cell) !== describeCell(cell)) {
-      throw new Violation(`two cells for ${name}: ${describeCell(known.cell)} and ${describeCell(cell)}`);
+      throw new Violation(
+        `two different cells were offered for ${name}: ${describeCell(known.cell)} and ${describeCell(cell)}`,
+      );
     }
   }
 
-  /** An erase is proposed in epoch `e`: a quorum of its members must have observed the end of what it is bound to. */
+  /** Checks that a quorum of the members of this epoch has observed the end of the lifetime that is being erased. */
   onEraseProposed(key: Key, ver: Ballot, e: number): void {
     const { members, size } = this.configAt(e);
     const observers = this.#observers.get(`${key} ${describeBallot(ver)}`) ?? new Set();
     const count = members.filter(({ id }) => observers.has(id)).length;
-    if (count < quorumSize(size)) throw new Violation(`erase of ${key} proposed on ${count} observations`);
+    if (count < quorumSize(size))
+      throw new Violation(`an erase of ${key} was proposed with only ${count} observations`);
     this.#erased.add(`${key} ${describeBallot(ver)}`);
   }
 
-  /** Whether an erase of that incarnation may take effect, or did. */
+  /** Whether an erase of this incarnation may have taken effect, or may still do so. */
   isErasable(key: Key, ver: Ballot): boolean {
     return this.#erased.has(`${key} ${describeBallot(ver)}`);
   }
@@ -143,40 +146,42 @@ export class Invariants {
 
   after(acceptor: Acceptor, key: Key, before: Before): void {
     const entry = acceptor.keys.get(key);
-    if (isLower(acceptor.floor, before.floor)) throw new Violation(`the floor of ${acceptor.me.name} went down`);
-    if (acceptor.clock < before.clock) throw new Violation(`the clock of ${acceptor.me.name} went down`);
+    if (isLower(acceptor.floor, before.floor))
+      throw new Violation(`the low-water mark of ${acceptor.me.name} decreased`);
+    if (acceptor.clock < before.clock) throw new Violation(`the clock of ${acceptor.me.name} decreased`);
     if (entry === undefined) return;
-    if (before.p !== null && isLower(entry.promised, before.p)) throw new Violation(`a promise for ${key} went down`);
+    if (before.p !== null && isLower(entry.promised, before.p))
+      throw new Violation(`the promised ballot of ${key} decreased`);
     if (isLower(entry.promised, entry.acceptedAt)) throw new Violation(`${key} was accepted above the promise`);
     if (before.p === null && isLower(entry.promised, acceptor.floor))
-      throw new Violation(`${key} was taken below the floor`);
+      throw new Violation(`an entry for ${key} was created below the low-water mark`);
     if (isZero(entry.acceptedAt) || (before.ab !== null && sameBallot(before.ab, entry.acceptedAt))) return;
     const g = this.#forgotten.get(key);
-    // A member of a former epoch that has not heard of the later one may still accept: nobody counts it, nor merges
-    // from it.
+    // A member that has not heard of the later epoch may still accept. That is harmless, because no proposer counts the
+    // acceptance and no state transfer copies it.
     if (g !== undefined && acceptor.epoch >= g.epoch && !isLower(g, entry.acceptedAt)) {
       throw new Violation(
-        `${key} was accepted at ${describeBallot(entry.acceptedAt)}, forgotten at ${describeBallot(g)}`,
+        `${key} was accepted at ${describeBallot(entry.acceptedAt)}, although it was purged at ${describeBallot(g)}`,
       );
     }
   }
 
-  /** 3.4: its proposer relies on that. */
+  /** Checks that an acceptance also promises the next ballot (3.4), because the proposer relies on that promise. */
   onReply(acceptor: Acceptor, request: RegisterRequest, reply: RegisterReply): void {
     if (request.kind !== 'accept' || request.next === null || reply.kind !== 'accepted') return;
     if (isLower(acceptor.keys.get(request.key)?.promised ?? acceptor.floor, request.next))
       throw new Violation(`${acceptor.me.name} accepted ${request.key} without promising the next ballot`);
   }
 
-  /** The acceptance of a member is in force (stored, when the member is durable). */
+  /** Records an acceptance that has taken effect. For a durable member, that happens when the acceptance is synced. */
   onAccepted(key: Key, entry: Entry, who: Member): void {
     if (isZero(entry.acceptedAt) || entry.acceptedEpoch === 0) return;
     const offered = this.#offered.get(offerName(key, entry.acceptedAt, entry.fast));
     const cell = entry.cell as Cell;
     if (offered === undefined || (offered.cell !== cell && describeCell(offered.cell) !== describeCell(cell))) {
-      throw new Violation(`${key} was accepted at ${describeBallot(entry.acceptedAt)} without such an offer`);
+      throw new Violation(`${key} was accepted at ${describeBallot(entry.acceptedAt)} without a matching offer`);
     }
-    // Accepted once more in a later epoch: that is a quorum of another configuration, and not what makes it chosen.
+    // An acceptance in a later epoch belongs to the quorum of another configuration, so it does not count.
     if (offered.isChosen || entry.acceptedEpoch !== entry.acceptedAt.epoch) return;
     offered.accepted.add(who.id);
     const config = this.configAt(entry.acceptedEpoch);
@@ -184,7 +189,7 @@ export class Invariants {
       offered.isChosen = true;
   }
 
-  /** At the end of a run: chosen cells form one lineage per key, and their versions increase. */
+  /** Checks at the end of a run that the chosen cells of each key form one lineage with increasing versions. */
   finish(): void {
     for (const [key, chosen] of this.#chosenByKey()) {
       for (let i = 1; i < chosen.length; i++) {
@@ -204,7 +209,7 @@ export class Invariants {
     return byKey;
   }
 
-  /** The history of the later reaches back to the earlier, or a forgetting, or the loss of all states, lies between. */
+  /** Checks that the later cell descends from the earlier cell, unless a purge or a reset lies between them. */
   #checkExtends(key: Key, earlier: Offered, later: Offered): void {
     const newest = historyOf(earlier.cell)[0];
     if (newest === undefined || historyOf(later.cell).some((h) => sameBallot(h, newest))) return;
@@ -214,13 +219,13 @@ export class Invariants {
     if (this.configs.some((c) => isReset(c) && c.epoch > earlier.b.epoch && c.epoch <= later.b.epoch)) return;
     const [a, b] = [describeCell(earlier.cell), describeCell(later.cell)];
     throw new Violation(
-      `${key}: chosen at ${describeBallot(later.b)} ${b} does not extend ${a}, chosen at ${describeBallot(earlier.b)}`,
+      `${key}: ${b}, chosen at ${describeBallot(later.b)}, does not extend ${a}, chosen at ${describeBallot(earlier.b)}`,
     );
   }
 
   configAt(e: number): Config {
     const config = this.configs[e - 1];
-    if (config === undefined) throw new Violation(`there is no configuration ${e}`);
+    if (config === undefined) throw new Violation(`no configuration was decided for epoch ${e}`);
     return config;
   }
 }

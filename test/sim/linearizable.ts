@@ -1,28 +1,28 @@
 /**
- * Can the operations of a key be put in a line, as those of a sequential register? The search is that of
- * `kit/linearize.ts`; this is the register.
+ * Checks that the operations on one key are linearizable. This file defines the sequential register, and
+ * `kit/linearize.ts` does the search.
  *
- * The register holds a list of operation ids, the creator first. Operations without an answer may be put
- * anywhere after their call, or nowhere. What answered `no_quorum` is not in the history at all, so a list
- * that contains its id cannot be explained.
+ * The register holds a list of operation ids, starting with its creator. An operation without a result may take effect
+ * at any time after its call, or never. An operation that failed with `no_quorum` is left out of the history, so a list
+ * that contains its id is a violation.
  */
 import { findUnexplained } from '../kit/linearize.ts';
 
-/** The ids of the operations that made the value, or null when there is none. */
+/** The ids of the operations that built the value, or null if the key does not exist. */
 export type Value = readonly number[] | null;
 
 export interface HistoryOperation {
   readonly id: number;
-  /** `cas` appends if the list is the expected one; `lost`: all members lost their state. */
+  /** `cas` appends only if the list equals `expected`. `lost` means that all members lost their state. */
   readonly kind: 'put' | 'change' | 'extend' | 'cas' | 'read' | 'erase' | 'lost';
-  /** For an erase: the id of the creator of the incarnation. */
+  /** For an erase, the id of the operation that created the incarnation. */
   readonly target: number;
-  /** For a cas. */
+  /** For `cas`, the value that was read. */
   readonly expected?: Value;
   readonly calledAt: number;
-  /** Infinity: no answer. */
+  /** Infinity if the operation has no result. */
   answeredAt: number;
-  /** `undefined`: the answer does not tell (it took effect, with an unknown result). */
+  /** Undefined if the value that the operation returned is unknown. */
   result: Value | undefined;
 }
 
@@ -70,14 +70,14 @@ function isAnswered(operation: HistoryOperation): boolean {
   return operation.answeredAt !== Infinity;
 }
 
-/** The ids that some answer shows. */
+/** Returns the ids that appear in any result. */
 function shown(history: readonly HistoryOperation[]): ReadonlySet<number> {
   return new Set(history.flatMap((o) => (isAnswered(o) ? (o.result ?? []) : [])));
 }
 
 /**
- * Without those that got no answer and left no trace: what can be explained with them can be without. Not so
- * when an answer tells only that a change took effect: it may have been on top of anything.
+ * Drops the operations that have no result and that no other result shows, because the search does not need them. If
+ * some change was applied with an unknown result, it may have built on any write, so all writes are kept.
  */
 function relevant(history: readonly HistoryOperation[], seen: ReadonlySet<number>): HistoryOperation[] {
   const isVague = history.some((o) => isAnswered(o) && o.result === undefined);
@@ -88,8 +88,8 @@ function relevant(history: readonly HistoryOperation[], seen: ReadonlySet<number
 }
 
 /**
- * The state after the operation, or undefined when its answer does not fit. One whose answer does not tell, or
- * that has none, is there only to change something; one that nobody saw, only to be the first.
+ * Returns the state after the operation, or undefined if the operation cannot be placed here. An operation without a
+ * known result is placed only where it changes the state. If no result shows it either, it may only create the key.
  */
 function explain(operation: HistoryOperation, state: Value, seen: ReadonlySet<number>): Value | undefined {
   const step = apply(operation, state);

@@ -1,6 +1,6 @@
 /**
- * What nodes know of the connections to each other: which are up, and the directory that the other end showed. News
- * comes late, and of a partition sometimes never.
+ * Tracks what each node knows about its connections: which peers are connected, and with which data directory. Nodes
+ * notice changes after a delay, and do not notice some partitions at all.
  */
 import type { Random } from '../../kv/tools/testing/random.ts';
 import type { SimulatedNode } from './node.ts';
@@ -11,7 +11,7 @@ const NOTICE_MS = 15;
 export class Links {
   readonly #world: World;
   readonly #random: Random;
-  /** How many noticed partitions lie on `at * 64 + to`. */
+  /** The number of noticed partitions on each link, indexed by `at * 64 + to`. */
   #cut: Map<number, number> = new Map();
 
   constructor(world: World, random: Random) {
@@ -29,7 +29,9 @@ export class Links {
     this.refresh(a, b);
   }
 
-  /** The node went, came, or got a new directory: the others hear of it, each in its time. */
+  /**
+   * Notifies the other nodes, each after its own delay, that this node has crashed, restarted or changed its directory.
+   */
   announce(index: number): void {
     for (let other = 0; other < this.#world.nodes.length; other++) if (other !== index) this.refresh(index, other);
   }
@@ -39,7 +41,7 @@ export class Links {
     for (let index = 0; index < this.#world.nodes.length; index++) this.announce(index);
   }
 
-  /** Both ends learn, each after a while, how things are by then. */
+  /** Updates both ends of a link after a random delay, to the state that the link has by then. */
   refresh(a: number, b: number): void {
     for (const [at, to] of [
       [a, b],

@@ -1,6 +1,11 @@
 /**
- * The simulations: `npm run sim -- [NAME|all] [void|record|replay] [SEED]`. Without arguments: the list of them. The
- * scenarios are in `scenarios.ts`, the commands in `cli/`. The same seed gives the same run on every machine.
+ * The entry point of the deterministic simulator: `npm run sim -- [NAME|all] [void|record|replay] [SEED]`. The same
+ * seed produces the same run on every machine.
+ *
+ * - The files in this directory simulate the pure protocol cores (world.ts), and check PROTOCOL.md, 9.
+ * - `cluster/` simulates complete nodes, and `redis/` and `postgres/` simulate the external backends.
+ * - `directed/` runs handwritten schedules, and `exhaustive/` visits every state of small scenarios.
+ * - `controls/` disables rules of the protocol, to show that these checks detect the resulting bugs.
  */
 import { CONTROLS } from './controls/index.ts';
 import { scriptFor } from './directed/index.ts';
@@ -37,8 +42,9 @@ function chosen(name: string): ReturnType<typeof findScenarios> {
   const scenarios = findScenarios(name);
   if (scenarios.length === 0) {
     const group = findScenarios(name.slice(0, Math.max(0, name.indexOf('/')))).map((scenario) => scenario.name);
-    const others = group.length === 0 ? 'without a name they are listed' : `there are ${group.join(', ')}`;
-    throw new UsageError(`no scenario and no group is called '${name}'; ${others}`);
+    const others =
+      group.length === 0 ? 'Run npm run sim without arguments to list them' : `Its group contains ${group.join(', ')}`;
+    throw new UsageError(`Unknown scenario or group '${name}'. ${others}.`);
   }
   return scenarios;
 }
@@ -46,9 +52,7 @@ function chosen(name: string): ReturnType<typeof findScenarios> {
 function list(options: SimOptions): number {
   if (options.json) return say(JSON.stringify(SCENARIOS.map(({ name, about }) => ({ name, about }))));
   const commands = COMMANDS.map(({ name, about }) => `${name}  ${about}`).join('\n');
-  return say(
-    [describeList(SCENARIOS), commands, 'npm run sim -- --help says how to run them.'].filter(Boolean).join('\n\n'),
-  );
+  return say([describeList(SCENARIOS), commands, 'For usage, run npm run sim -- --help.'].filter(Boolean).join('\n\n'));
 }
 
 function listControls(options: SimOptions): number {
@@ -67,7 +71,7 @@ function listControls(options: SimOptions): number {
 function describeControl({ name, rule, seeds }: Control): string {
   const ways: string[] = [];
   if (seeds !== undefined) ways.push(`within ${seeds.most} seeds of ${seeds.scenario}`);
-  if (scriptFor(name) !== undefined) ways.push('by a script of steps');
+  if (scriptFor(name) !== undefined) ways.push('by a directed script');
   return `${name.padEnd(26)} ${rule}\n${' '.repeat(27)}caught ${ways.join(', and ')}`;
 }
 

@@ -1,6 +1,6 @@
 /**
- * One data directory of the simulation: an acceptor, its disk, its state transfers and its monitors. What a real member
- * does with processes, sockets and files happens here on the schedule.
+ * Simulates one data directory: its acceptor, disk, state transfers and monitors. Scheduled events stand in for the
+ * processes, sockets and files of a real member.
  */
 import type { Acceptor, AcceptorEffect } from '../../kv/paxos/acceptor.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
@@ -30,7 +30,7 @@ export class SimulatedMember implements Progress {
   syncedEpoch = 0;
   lostEpoch = 0;
   #store: Store = { entries: new Map(), floor: ZERO };
-  /** Records on their way to the disk, oldest first. */
+  /** The records that wait for their sync, oldest first. */
   #unsynced: (() => void)[] = [];
   #transfer: Transfer | null = null;
   /** For each key of a pre-copy, the versions of the pages that it was merged from. */
@@ -55,7 +55,7 @@ export class SimulatedMember implements Progress {
     this.#unsynced = [];
   }
 
-  /** The member stops and comes back with what it had synced. An unfinished transfer starts again. */
+  /** Restarts the member from its synced state. An unfinished state transfer starts again. */
   restart(): void {
     this.stop();
     this.#restarts += 1;
@@ -165,7 +165,7 @@ export class SimulatedMember implements Progress {
   #step(message: RegisterRequest, reply: Reply): void {
     const { cores, invariants } = this.#world;
     const { acceptor } = this;
-    this.#world.trace(this.#node.index, 'gets', message.ballot.round, () => describeMessage(message));
+    this.#world.trace(this.#node.index, 'receives', message.ballot.round, () => describeMessage(message));
     const before = invariants.before(acceptor, message.key);
     const cell = acceptor.keys.get(message.key)?.cell;
     const effects: AcceptorEffect[] = [];
@@ -200,7 +200,7 @@ export class SimulatedMember implements Progress {
     }
   }
 
-  /** Writes in order, after a while; what is not written when the member stops is lost, replies included. */
+  /** Syncs records in order, after a delay. If the member stops first, the records and their replies are lost. */
   #persist(effect: AcceptorEffect & { kind: 'persist' }, reply: Reply | null): void {
     const { record, then } = effect;
     const entry = record.kind === 'entry' ? { ...record.entry } : null;
@@ -222,7 +222,7 @@ export class SimulatedMember implements Progress {
     });
   }
 
-  /** Looks at everything that it holds: what ended is observed, again if need be. */
+  /** Schedules an observation of the lifetime's end for each live cell that matches, even if it was observed before. */
   judge(onlyIf: (cell: NonNullable<Entry['cell']>) => boolean): void {
     for (const [key, { cell }] of this.acceptor.keys) {
       if (cell !== null && cell.live && onlyIf(cell)) this.observeSoon(key, cell.created, 15);

@@ -1,10 +1,10 @@
 /**
- * An oracle that decides the configurations: any legal step, at any time. Agreeing on them (PROTOCOL.md, 8) is left to
- * the simulations of whole nodes.
+ * An oracle that decides the configurations. It may take any legal step at any time. Agreement on configurations
+ * (PROTOCOL.md, 8) is covered by the cluster simulation instead.
  *
- * A careful oracle allows a step or a loss only while enough complete members remain, so the cluster must recover. It
- * does not wait for running transfers, as the planner does (7.10). A reckless oracle allows everything.
- * Both must be safe.
+ * A careful oracle allows a step or a loss only while enough complete members remain, so the cluster must recover.
+ * Unlike the planner (7.10), it does not wait for running transfers. A reckless oracle allows everything. The protocol
+ * must be safe with both.
  */
 import { firstConfig, type Step } from '../../kv/membership/config.ts';
 import type { Config, Member, MemberId } from '../../kv/paxos/messages.ts';
@@ -175,7 +175,7 @@ export class Membership {
     return this.#running().filter((member) => isComplete(this.newest, member));
   }
 
-  /** The new directory with which the node of that name has come back. */
+  /** Returns the new directory with which the named node has restarted, or null. */
   #successorOn(name: string): Member | null {
     return this.#running().find(({ me }) => me.name === name && !this.#admitted.has(me.id))?.me ?? null;
   }

@@ -1,8 +1,9 @@
 /**
- * A network worse than TCP: every message may be lost, doubled, overtaken and held up; links break in both or in
- * one direction. What the ends notice of that is the links' business (links.ts). After `heal` it is quick and perfect.
+ * The network of the core simulation, which is less reliable than TCP. Any message may be lost, duplicated, reordered
+ * or delayed, and links fail in one or both directions. After `heal`, the network is fast and reliable. links.ts models
+ * which failures the nodes notice.
  *
- * Each link draws from a stream of its own: what happens on one does not depend on what is sent on others.
+ * Each link has its own random stream, so the traffic on one link does not change what happens on another.
  */
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
@@ -14,7 +15,7 @@ export class Network {
   readonly #schedule: Agenda;
   readonly #parameters: Parameters;
   readonly #streams: Map<number, Random> = new Map();
-  /** How many faults keep the link `from * 64 + to` from carrying anything. */
+  /** The number of faults that block each link, indexed by `from * 64 + to`. */
   readonly #broken: Map<number, number> = new Map();
   #isHealed = false;
   delivered = 0;

@@ -1,6 +1,6 @@
 /**
- * One simulated node: the shell around a proposer, its member (member.ts), what it knows of the other nodes,
- * and the sweeps and erasers that work for its member.
+ * One node of the core simulation. It drives a proposer, owns a member (member.ts), tracks its peers, and runs the
+ * background operations that erase and purge keys.
  */
 import { sameBallot } from '../../kv/paxos/ballot.ts';
 import { isIncarnationGone } from '../../kv/paxos/lifetimes.ts';
@@ -27,7 +27,7 @@ const LIMITS: ProposerLimits = {
   cachedKeysMax: 100,
   forgets: false,
   deliversOnce: true,
-  rereads: 0, // they change nothing; the scenarios of whole nodes have them
+  rereads: 0, // Repeated reads change no state. The cluster simulation covers them.
 };
 const SWEEP_MS = 150;
 const GOSSIP_MS = 60;
@@ -44,9 +44,9 @@ export class SimulatedNode {
   directory = 1;
   member: SimulatedMember;
   proposer: Proposer;
-  /** By node: the directory that it showed on the present connection; 0 while there is none. */
+  /** For each node, the directory that it announced on the current connection, or 0 if it is disconnected. */
   readonly peers: number[];
-  /** Grows with every start of the proposer: replies to an earlier one are lost. */
+  /** Increases with every restart of the proposer. Replies to an earlier generation are dropped. */
   #generation = 0;
   #isTicking = false;
   readonly #busy: Set<string> = new Set();
@@ -78,7 +78,7 @@ export class SimulatedNode {
     return SYSTEM_TIME_MS + this.#world.nowMs + this.#skewMs;
   }
 
-  /** Something of this node that keys may be bound to. */
+  /** Returns a pid on this node, to which keys can be bound. */
   pid(id: number): Pid {
     return new Pid(nameAtom(this.name), id, 0, this.directory);
   }
@@ -88,7 +88,7 @@ export class SimulatedNode {
     this.#propose((out) => this.#world.cores.startOperation(this.proposer, operation, this.nowMs, out));
   }
 
-  /** A new proposer: what the old one was doing gets no answer. */
+  /** Restarts the proposer. The operations of the old proposer never get a result. */
   crashProposer(): void {
     this.#world.trace(this.index, 'proposer crashes');
     const { config } = this.proposer;
@@ -106,7 +106,7 @@ export class SimulatedNode {
     this.#refreshConnections();
   }
 
-  /** The whole node goes, with all that it held in memory. */
+  /** Crashes the whole node, which later restarts with an empty directory. */
   crash(): void {
     this.#world.trace(this.index, 'crashes');
     this.isUp = false;
@@ -138,7 +138,7 @@ export class SimulatedNode {
     return cores.createProposer(this.#world.nextProposerId(), limits);
   }
 
-  /** Another node has connected with that directory, or the connection to it broke (0). */
+  /** Records that a peer has connected with this directory. The directory 0 means that the connection was lost. */
   onPeer(other: number, directory: number): void {
     this.peers[other] = directory;
     this.#refreshConnections();
@@ -154,7 +154,7 @@ export class SimulatedNode {
     return bind.node === name || bind.pid?.node === name;
   }
 
-  /** Whether what a cell is bound to has ended, as this node can tell. */
+  /** Whether the lifetime has ended from this node's point of view. */
   isOver(bind: Bind | null): boolean {
     if (bind === null) return false;
     if (bind.pid !== null && (this.#world.hasEnded(bind.pid) || this.#isCutFrom(bind.pid.node))) return true;
@@ -231,7 +231,10 @@ export class SimulatedNode {
     });
   }
 
-  /** Does what lost messages left undone: erases, collects what is not live, resolves what is not known chosen. */
+  /**
+   * Repairs what lost messages left unfinished. It erases keys whose lifetime has ended, collects entries that are not
+   * live, and settles cells that are not known to be chosen.
+   */
   #sweep(): void {
     const { schedule, cores, parameters } = this.#world;
     schedule.after(SWEEP_MS * this.random.between(0.8, 1.2), () => this.#sweep());
@@ -344,11 +347,11 @@ export class SimulatedNode {
 
   #onReply(term: unknown, from: number): void {
     const batch = readReplyTerm(term);
-    if (batch === null) throw new Error('a reply is not one on the wire');
+    if (batch === null) throw new Error('A reply does not match the wire format.');
     this.#world.cores.stepClock(this.proposer, batch.clock);
     readReplies(batch, this.proposer.running, (encoded) => {
       const reply = decodeReply(encoded);
-      this.#world.trace(this.index, 'hears', reply.ballot.round, () => `${describeReply(reply)} from ${from}`);
+      this.#world.trace(this.index, 'receives', reply.ballot.round, () => `${describeReply(reply)} from ${from}`);
       this.#propose((out) => this.#world.cores.stepReply(this.proposer, reply, this.nowMs, out));
     });
   }

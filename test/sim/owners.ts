@@ -1,4 +1,4 @@
-/** What cells are bound to: processes that end some time, nodes, times, and other keys' incarnations. */
+/** Draws the lifetimes of keys (a process, a node, an expiry time or another key), and ends the owning processes. */
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Cell, Key, Lifetime } from '../../kv/paxos/messages.ts';
@@ -34,12 +34,14 @@ export class Owners {
     return kind === 3 && other !== null ? { ...bind, pid, key: other } : { ...bind, pid };
   }
 
-  /** A node went: so did its processes. */
+  /** Ends all processes of a crashed node. */
   onCrash(node: SimulatedNode): void {
     for (const pid of this.#alive.values()) if (pid.node === node.name) this.#end(pid);
   }
 
-  /** Whether it is settled that the cell must go. A node that came back in time is no reason. */
+  /**
+   * Whether the cell must eventually be erased. The loss of a node does not count, because the node may return in time.
+   */
   isOver(cell: Cell): boolean {
     const { bind } = cell;
     if (bind === null) return false;

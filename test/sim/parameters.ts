@@ -1,6 +1,6 @@
 /**
- * What a run is like. All of it is numbers, so that a failing run can be made smaller by lowering them (cli/shrink.ts);
- * a scenario gives some, the seed draws the others.
+ * The parameters of a core simulation. A scenario fixes some of them, and the seed determines the rest. All of them are
+ * numbers, so that cli/shrink.ts can simplify a failing run by lowering them. Flags are 0 or 1.
  */
 import type { Random } from '../../kv/tools/testing/random.ts';
 
@@ -8,60 +8,62 @@ export interface Parameters {
   /** The initial cluster size, and how many of its votes are held by a member. */
   readonly members: number;
   readonly filled: number;
-  /** Further nodes. They run proposers and may become members later. */
+  /** The number of additional nodes. They run proposers and may become members later. */
   readonly surplus: number;
   readonly keys: number;
-  /** Single operations of any kind, at random times from random nodes. */
+  /** The number of independent operations, which start at random times on random nodes. */
   readonly operations: number;
-  /** Clients that loop: read, change, write back what they read; each this many times. */
+  /** The number of looping clients. Each one does `rounds` reads, each followed by a compare-and-set. */
   readonly clients: number;
   readonly rounds: number;
-  /** Nodes from which clients propose; 0: all. `outside` 1: nodes that are no members at the beginning come first. */
+  /** The number of nodes that clients use, or 0 for all. If `outside` is 1, clients prefer the initial non-members. */
   readonly proposers: number;
   readonly outside: number;
-  /** Faults happen in [0, faultsMs); then everything heals. */
+  /** Faults start within this time. Afterward, all faults heal. */
   readonly faultsMs: number;
   readonly loss: number;
   readonly duplication: number;
-  /** Share of messages that are held up for a long time. */
+  /** The share of messages that are delayed by up to `stragglingMsMax` instead of `delayMsMax`. */
   readonly straggling: number;
   readonly delayMsMax: number;
   readonly stragglingMsMax: number;
   readonly partitions: number;
-  /** Proposers that start anew, durable members that restart, members that lose all they had. */
+  /** The numbers of proposer crashes, of restarts of durable members, and of members that lose their data. */
   readonly crashes: number;
   readonly restarts: number;
   readonly amnesia: number;
-  /** All nodes lose their state at once; what comes after starts empty. */
+  /** The number of times that all members lose their data at once, after which the cluster restarts empty. */
   readonly blackouts: number;
-  /** Steps of the membership, between these cluster sizes; `flux` 1: members are only added and removed. */
+  /**
+   * The number of membership changes, within these cluster sizes. If `flux` is 1, members are only added and removed.
+   */
   readonly steps: number;
   readonly sizeMin: number;
   readonly sizeMax: number;
   readonly flux: number;
   /** The longest pause of a state transfer between reading a key and merging it. */
   readonly transferMsMax: number;
-  /** Steps and losses of state also when too few members are left to go on: then progress is not asked for. */
+  /** If 1, steps and data losses happen even when too few members remain. Only safety is checked then, not progress. */
   readonly reckless: number;
-  /** Weights of single operations. */
+  /** The relative weights of the independent operations. */
   readonly puts: number;
   readonly changes: number;
   readonly reads: number;
-  /** Share of puts that are bound to something that ends. */
+  /** The share of puts that have a lifetime. */
   readonly bound: number;
-  /** Share of members that are durable. */
+  /** The share of members that are durable. */
   readonly durable: number;
   readonly forgets: number;
-  /** Error of the rates of the nodes' clocks, and how far apart their system times are. */
+  /** The maximum relative error of a node's clock rate, and the maximum offset of its system time. */
   readonly rateError: number;
   readonly skewMs: number;
-  /** Acceptor and proposer of a node share one clock of rounds. */
+  /** If 1, the acceptor and the proposer of a node share one round counter. */
   readonly sharedClock: number;
-  /** How many changes a cell remembers. */
+  /** The number of changes in the history of a cell. */
   readonly history: number;
 }
 
-/** A calm run of three members. */
+/** The defaults: three members and no faults. */
 export const CALM: Parameters = {
   members: 3,
   filled: 3,
@@ -101,7 +103,7 @@ export const CALM: Parameters = {
   history: 16,
 };
 
-/** One configuration, any faults: one seed is gentle, the next loses every third message. */
+/** Draws a run without membership changes. The faults range from none to the loss of every third message. */
 export function drawOneConfiguration(random: Random): Parameters {
   const isCalm = random.chance(0.2);
   const some = (most: number): number => (isCalm || random.chance(0.3) ? 0 : rounded(random.between(0, most)));
@@ -141,7 +143,7 @@ export function drawOneConfiguration(random: Random): Parameters {
   };
 }
 
-/** The same with a membership that changes meanwhile, and members that lose their state. */
+/** Draws a run that also has membership changes, data losses and clock errors. */
 export function drawEverything(random: Random): Parameters {
   const one = drawOneConfiguration(random);
   const isReckless = random.chance(0.15);
@@ -174,7 +176,7 @@ function rounded(value: number): number {
   return Math.round(value * 100) / 100;
 }
 
-/** Whether these can be run at all: shrinking tries also what makes no sense. */
+/** Whether the parameters describe a valid run. Shrinking also tries invalid combinations. */
 export function isSensible(p: Parameters): boolean {
   const quorum = Math.floor(p.members / 2) + 1;
   return (
@@ -190,7 +192,7 @@ export function isSensible(p: Parameters): boolean {
   );
 }
 
-/** What differs from a calm run. */
+/** Lists the cluster size and the parameters that differ from the defaults. */
 export function describeParameters(parameters: Parameters): string {
   const names = Object.keys(CALM) as (keyof Parameters)[];
   const told = names.filter((name) => name === 'members' || parameters[name] !== CALM[name]);

@@ -1,53 +1,54 @@
 /**
- * What every simulation is to the command line (`npm run sim`): a name, and a run that a seed determines wholly.
+ * The interface between a simulation and the CLI (`npm run sim`).
  *
- * A run draws everything from its seed and from `knobs`, never from a clock, from Math.random or from the order in
- * which promises settle: the same seed and knobs give the same events, line by line, and the same digest.
+ * A run depends only on its seed and its `knobs`. It must not depend on a real clock, on `Math.random` or on the order
+ * in which promises settle. The same seed and knobs then produce the same events and the same digest.
  */
 
 /**
- * Numbers that a run is shaped by: how many operations, how much loss, or 1 for a single planned thing (0: without it).
+ * The numeric settings of a run, which `--set` overrides and shrinking lowers. A setting is either a parameter such as
+ * `loss`, or a switch such as `op3`, where 0 removes one planned operation or fault.
  */
 export type Knobs = Readonly<Record<string, number>>;
 
 export interface ScenarioOptions {
-  /** Gets one line per event; null: events are only counted and digested. */
+  /** Receives one line per event. If it is null, events are only counted and hashed. */
   readonly print: ((line: string) => void) | null;
-  /** Instead of what the seed says for the names that are in it. */
+  /** Overrides the settings that the seed would determine. */
   readonly knobs?: Knobs;
-  /** The name of a negative control: run with this rule switched off. */
+  /** The name of the negative control to apply. */
   readonly off?: string;
 }
 
 export interface ScenarioReport {
-  /** What was broken, or null. */
+  /** The violation that was found, or null. */
   readonly violation: string | null;
-  /** The settings of this run, for people. */
+  /** A readable description of the run's parameters. */
   readonly parameters: string;
-  /** What happened, by name; summed over seeds. */
+  /** Counters by name. The CLI sums them over all seeds. */
   readonly counts: Record<string, number>;
   readonly events: number;
-  /** Of all events: two runs with different digests were different. */
+  /** A hash of all events. */
   readonly digest: string;
 }
 
 export interface Scenario {
-  /** Of the form group/variant. */
+  /** A name such as `group/variant`. */
   readonly name: string;
   readonly about: string;
-  /** A setup that is wrong on purpose: to find the violation is its success. */
+  /** Set if the scenario is broken on purpose, and passes only when it finds a violation. */
   readonly mustFail?: true;
-  /** Of how many seeds one is run when many scenarios run at once: 4 for those that take long. 1 by default. */
+  /** When several scenarios run together, this divides the number of seeds of a slow scenario. Default: 1. */
   readonly oneIn?: number;
   run(seed: number, options: ScenarioOptions): Promise<ScenarioReport>;
-  /** What a failing run can be made smaller by: greedily lowered while it still fails. */
+  /** Returns the settings of this seed that shrinking may lower. */
   knobs?(seed: number): Knobs;
 }
 
-/** A command beside the scenarios, with a command line of its own. */
+/** A subcommand that parses its own arguments. */
 export interface Command {
   readonly name: string;
   readonly about: string;
-  /** Gets what follows its name; resolves with the exit code. */
+  /** Takes the arguments after the command's name, and resolves with the exit code. */
   run(args: readonly string[]): Promise<number>;
 }

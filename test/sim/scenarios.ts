@@ -1,4 +1,4 @@
-/** The list of everything that `npm run sim` can run. Whoever adds a scenario or a command adds it here. */
+/** The list of all scenarios and subcommands that `npm run sim` can run. */
 import { CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { CORE_SCENARIOS } from './core-scenarios.ts';
 import { EXHAUSTIVE_COMMAND } from './exhaustive/main.ts';
@@ -9,7 +9,9 @@ export const SCENARIOS: readonly Scenario[] = [...CORE_SCENARIOS, ...CLUSTER_SCE
 
 export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND];
 
-/** The scenarios of that name, or whose name begins with `name/`, or `all`. */
+/**
+ * Returns the scenario with this name and the scenarios in the group `name/`. The name `all` matches every scenario.
+ */
 export function findScenarios(name: string): readonly Scenario[] {
   if (name === 'all') return SCENARIOS;
   const prefix = name.endsWith('/') ? name : `${name}/`;

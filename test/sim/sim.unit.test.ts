@@ -1,4 +1,4 @@
-/** The simulation holds under the true rules, and catches every rule that is switched off. */
+/** Checks that the core simulation passes with all rules, and finds a violation when a control disables a rule. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CONTROLS } from './controls/index.ts';
@@ -14,7 +14,7 @@ import type { Replacement } from './cores.ts';
 import type { HistoryOperation, Value } from './linearizable.ts';
 import { isSoak, times } from '../kit/soak.ts';
 
-/** Of the scenarios that draw all their parameters more seeds are run. */
+/** The default number of seeds. In the soak tier, the scenarios that draw all of their parameters use `MORE_SEEDS`. */
 const SEEDS = times(60);
 const MORE_SEEDS: Readonly<Record<string, number>> = {
   everything: 300,
@@ -34,7 +34,7 @@ describe('the simulation of the cores', () => {
   for (const scenario of CORE_SCENARIOS) {
     const seeds = isSoak ? (MORE_SEEDS[scenario.name] ?? SEEDS) : SEEDS;
     if (scenario.mustFail) {
-      it(`is caught, as it must be: ${scenario.name}: ${scenario.about}`, async () => {
+      it(`finds a violation in the deliberately broken scenario ${scenario.name}: ${scenario.about}`, async () => {
         assert.notEqual(await firstViolation(scenario, 60), null);
       });
     } else {
@@ -44,8 +44,8 @@ describe('the simulation of the cores', () => {
     }
   }
 
-  it('holds for the seeds that found something once', async () => {
-    // Those of whole clusters take long.
+  it('passes the regression seeds in seeds.txt', async () => {
+    // The seeds of cluster scenarios are slow, so only the soak tier runs them.
     const known = readKnownSeeds().filter(({ scenario }) => isSoak || !scenario.startsWith('cluster/'));
     assert.ok(known.length > 0);
     for (const { scenario, seed, knobs } of known) {
@@ -55,10 +55,10 @@ describe('the simulation of the cores', () => {
   });
 });
 
-describe('a rule that is switched off', () => {
+describe('a negative control', () => {
   for (const { name, rule, seeds } of CONTROLS) {
     if (seeds === undefined || (seeds.most > 100 && !isSoak)) continue;
-    it(`catches it within ${seeds.most} seeds when this is off: ${rule}`, async () => {
+    it(`causes a violation within ${seeds.most} seeds by disabling the rule: ${rule}`, async () => {
       assert.notEqual(await firstViolation(scenarioNamed(seeds.scenario), seeds.most, name), null);
     });
   }
@@ -68,13 +68,13 @@ describe('a rule that is switched off', () => {
     assert.equal(new Set(CONTROLS.map(({ name }) => name)).size, CONTROLS.length);
   });
 
-  it('a control whose text is not in the code any more is an error, not a rule that is on', async () => {
+  it('fails to load if the text that it replaces is no longer in the code', async () => {
     const stale: Replacement = { module: 'decide', from: 'no such text', to: '' };
     await assert.rejects(loadCores([stale]), /occurs 0 times/);
   });
 });
 
-describe('the search for a linear order', () => {
+describe('the linearizability checker', () => {
   const operation = (
     id: number,
     kind: HistoryOperation['kind'],
@@ -84,12 +84,12 @@ describe('the search for a linear order', () => {
     target = -1,
   ): HistoryOperation => ({ id, kind, target, calledAt, answeredAt, result });
 
-  it('finds one where overlapping operations explain each other', () => {
+  it('accepts overlapping operations that have a valid order', () => {
     const history = [operation(1, 'put', 1, 6, [1]), operation(2, 'put', 2, 5, [1]), operation(3, 'read', 3, 4, null)];
     assert.equal(isLinearizable(history), true);
   });
 
-  it('lets an erase, whose answer tells nothing, take effect late', () => {
+  it('lets an erase take effect after a put that began later', () => {
     const history = [
       operation(-1, 'erase', 1, 6, null, 1),
       operation(1, 'put', 2, 3, [1]),
@@ -99,12 +99,12 @@ describe('the search for a linear order', () => {
     assert.equal(isLinearizable(history.slice(1)), false);
   });
 
-  it('finds none when a read goes back in time', () => {
+  it('rejects a stale read', () => {
     const history = [operation(1, 'put', 1, 2, [1]), operation(2, 'read', 3, 4, null)];
     assert.equal(isLinearizable(history), false);
   });
 
-  it('finds none when a change was applied twice, or a lost one shows in two lives', () => {
+  it('rejects a change that was applied twice, and a put that appears in two incarnations', () => {
     assert.equal(isLinearizable([operation(1, 'change', 1, 2, [1, 1])]), false);
     const history = [
       operation(1, 'put', 1, Infinity, undefined),
@@ -117,7 +117,7 @@ describe('the search for a linear order', () => {
     assert.equal(isLinearizable(history.slice(0, 4)), true);
   });
 
-  it('lets an operation without an answer happen late, or never', () => {
+  it('lets an operation without a result take effect late or never', () => {
     const lost = operation(1, 'put', 1, Infinity, undefined);
     assert.equal(isLinearizable([lost, operation(2, 'read', 2, 3, null)]), true);
     const late = [lost, operation(2, 'read', 2, 3, null), operation(3, 'read', 4, 5, [1])];

@@ -1,4 +1,4 @@
-/** A soak runs for hours in one program: a world that is over must not stay. */
+/** Checks that a finished simulation is garbage collected, because a soak runs for hours in one OS process. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -19,7 +19,7 @@ const MOMENTS: Readonly<Record<string, (world: SlowWorld) => Promise<unknown>>> 
 };
 
 for (const [moment, reach] of Object.entries(MOMENTS))
-  test(`a node that crashes while it ${moment} does not keep its world`, async () => {
+  test(`a node that crashes while it ${moment} does not keep its simulation in memory`, async () => {
     const worlds: WeakRef<SlowWorld>[] = [];
     for (let seed = 1; seed <= 8; seed++) {
       const world = new SlowWorld(seed, 10, 3, {});
@@ -29,6 +29,6 @@ for (const [moment, reach] of Object.entries(MOMENTS))
     }
     await setImmediate();
     heapKept();
-    // the first may be in the context of what is loaded once, the last on this stack
+    // Code that was loaded once may still refer to the first world, and this stack may refer to the last.
     assert.equal(worlds.slice(1, -1).filter((world) => world.deref() !== undefined).length, 0);
   });

@@ -7,7 +7,7 @@ import type { Progress, SourceState } from '../../kv/paxos/transfer.ts';
 import type { SimulatedNode } from './node.ts';
 import type { World } from './world.ts';
 
-/** What one source holds for one key. */
+/** The state of one key at one source. */
 export interface Page extends Progress, SourceState {
   /** Differs from that of an earlier page if the key has changed since, or if the source has restarted. */
   readonly version: string;
@@ -41,7 +41,7 @@ export class Transfer {
     this.#isCancelled = true;
   }
 
-  /** Asks most nodes for the current key. The member calls this periodically, because messages get lost. */
+  /** Requests the current key from most nodes. The member calls this periodically, because messages get lost. */
   request(): void {
     const [key] = this.#remaining;
     if (key === undefined || this.#pages === null) return;

@@ -1,4 +1,4 @@
-/** The scenarios with whole nodes, for two files of tests that run side by side. */
+/** The cluster and Redis scenarios, and a helper that runs their seeds. Two test files share them. */
 import { CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { REDIS_SCENARIOS } from './redis/scenarios.ts';
 import type { Scenario } from './scenario.ts';

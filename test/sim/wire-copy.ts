@@ -1,6 +1,6 @@
 /**
- * Every message of the simulation travels as the term that the real shells send, and is read from it again. Its values
- * are lists of numbers, which are encoded on the way as those of callers are.
+ * Passes every message of the core simulation through the real wire format. The simulation's values are lists of
+ * numbers, which are encoded in transit like the values of real callers.
  */
 import { fieldsOf } from '../../kv/storage/fields.ts';
 import { pushReply, pushRequest, readRequests, readRequestTerm, replyTerm, requestTerm } from '../../kv/bucket/wire.ts';
@@ -21,16 +21,16 @@ export function encodeReply(message: RegisterReply): unknown {
 
 export function decodeRequest(term: unknown, take: (message: RegisterRequest) => void): void {
   const batch = readRequestTerm(term);
-  if (batch === null) throw new Error('a request is not one on the wire');
+  if (batch === null) throw new Error('A request does not match the wire format.');
   readRequests(batch, (message) => take(withCell(message, decoded)));
 }
 
-/** Of a reply as `readReplies` gives it. */
+/** Decodes the cell of a reply that `readReplies` has produced. */
 export function decodeReply(reply: RegisterReply): RegisterReply {
   return withCell(reply, decoded);
 }
 
-/** The message with the values of its cells in another form. */
+/** Returns the message with its cell converted by `form`. */
 function withCell<T extends object>(message: T, form: (cell: Cell) => Cell): T {
   const { cell, fast } = message as { readonly cell?: Cell | null; readonly fast?: Cell | boolean | null };
   if (cell) return { ...message, cell: form(cell) };
@@ -46,7 +46,9 @@ function decoded(cell: Cell): Cell {
   return withBoundKey(plain, (key) => decodeKey(key) as string);
 }
 
-/** Keys are plain texts here, which a cell in a reply must not name. */
+/**
+ * Converts the key that a cell is bound to. The simulation uses plain strings, but the wire format needs encoded keys.
+ */
 function withBoundKey(cell: Cell, form: (key: string) => string): Cell {
   const { bind } = cell;
   return bind?.key ? { ...cell, bind: { ...bind, key: { ...bind.key, key: form(bind.key.key) } } } : cell;

@@ -1,6 +1,7 @@
 /**
- * What the clients do: single operations of all kinds at random times, and clients that loop - read, change, write back
- * over what they read. Values are lists of the ids of the operations that made them, so an answer tells its past.
+ * The clients of the core simulation. Independent operations start at random times, and looping clients read a key and
+ * write it back with compare-and-set. A value is the list of the ids of the operations that built it, so every result
+ * shows its own history.
  */
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Change } from '../../kv/paxos/change.ts';
@@ -15,18 +16,18 @@ import type { World } from './world.ts';
 
 interface Pending {
   readonly called: Called;
-  /** For a client that loops. */
+  /** The next step of a looping client. */
   readonly next: ((outcome: Outcome) => void) | null;
 }
 
-/** Ids of looping clients' operations begin here; those of single ones are their numbers. */
+/** The first id for the operations of looping clients. Independent operations use their index as their id. */
 const LOOP_IDS = 1000;
 const CLOSING_IDS = 100_000;
 
 export class Workload {
   readonly #world: World;
   readonly #open: Map<Operation, Pending> = new Map();
-  /** Planned, or between two operations of a loop. */
+  /** The number of operations that are scheduled but have not started. */
   #ahead = 0;
   #closing = 0;
 
@@ -52,7 +53,7 @@ export class Workload {
     return this.#ahead === 0 && this.#open.size === 0;
   }
 
-  /** At the end every node reads every key. */
+  /** Reads every key on every node. */
   readAll(): void {
     for (const node of this.#world.nodes) {
       for (let i = 0; i < this.#world.parameters.keys; i++) {
@@ -98,7 +99,7 @@ export class Workload {
     });
   }
 
-  /** A node that is up, among those from which clients propose. */
+  /** Picks one of the nodes that clients use, and prefers a running node. */
   #draw(random: Random): SimulatedNode {
     const { nodes, parameters } = this.#world;
     const order = parameters.outside === 1 ? [...nodes.slice(parameters.members), ...nodes] : nodes;
@@ -168,7 +169,7 @@ export function valueOf(cell: Cell | null): Value {
   return cell !== null && cell.live ? (cell.value as number[]) : null;
 }
 
-/** Appends the operation's id to the list; creates the list only if it may. */
+/** Returns a change that appends the id to the list. It creates a missing list only if `creates` is true. */
 function appending(id: number, creates: boolean): Change {
   return (cell) => {
     const before = valueOf(cell);
@@ -177,7 +178,7 @@ function appending(id: number, creates: boolean): Change {
   };
 }
 
-/** Appends it if the list is still the one that was read. */
+/** Returns a change that appends the id only if the list still equals `expected`. */
 function replacing(id: number, expected: Value): Change {
   return (cell) => {
     const before = valueOf(cell);

@@ -1,7 +1,10 @@
 /**
- * One run on the pure cores: nodes with members and proposers, a workload, faults and a membership drawn from the seed,
- * then healing, after which everything must settle: every operation finished, every member active in the newest
- * configuration, everything ended erased and every erased key forgotten everywhere.
+ * One run of the core simulation. The seed determines the workload, the faults and the membership changes. Afterward
+ * all faults heal, and the cluster must settle:
+ *
+ * - Every operation finishes.
+ * - Every member is active in the newest configuration.
+ * - Every key whose lifetime has ended is erased, and is purged if the run has purging enabled.
  */
 import { sameBallot } from '../../kv/paxos/ballot.ts';
 import { NOTHING_HELD } from '../../kv/paxos/change.ts';
@@ -28,15 +31,15 @@ import type { ShellRule } from './controls/control.ts';
 import type { Cores } from './cores.ts';
 import type { Knobs, ScenarioReport } from './scenario.ts';
 
-/** After healing everything must be settled by then; a run of which progress is not asked ends after a while. */
+/** The time that the cluster has to settle after healing. A reckless run only continues for `UNSETTLED_MS`. */
 const SETTLED_MS = 20_000;
 const UNSETTLED_MS = 1_500;
 
 export interface WorldSettings {
   readonly parameters: Parameters;
-  /** Planned things that are left out: those whose value is 0 (`op3`). */
+  /** A planned operation or fault is skipped if its setting, such as `op3`, is 0. */
   readonly knobs: Knobs;
-  /** Rules of the shell, not of the cores, that are switched off. */
+  /** The disabled rules that the simulator implements itself. */
   readonly off: readonly ShellRule[];
   readonly print: ((line: string) => void) | null;
 }
@@ -58,7 +61,7 @@ export class World {
   readonly #settings: WorldSettings;
   readonly #workload: Workload;
   readonly #digest = new Digest();
-  readonly #counts: Record<string, number> = { answered: 0, unknown: 0, no_quorum: 0, erased: 0, forgotten: 0 };
+  readonly #counts: Record<string, number> = { answered: 0, unknown: 0, no_quorum: 0, erased: 0, purged: 0 };
   readonly #erases: Set<string> = new Set();
   readonly #indexes: Map<string, number> = new Map();
   #proposers = 0;
@@ -112,7 +115,7 @@ export class World {
     return this.schedule.nowMs;
   }
 
-  /** An event: always counted and digested, put in words only when somebody reads it. */
+  /** Counts and hashes an event. `describe` is called only if the trace is printed. */
   trace(index: number, what: string, number = 0, describe?: () => string): void {
     this.#events += 1;
     this.#digest.addNumber(this.nowMs);
@@ -143,7 +146,7 @@ export class World {
   }
 
   nextProposerId(): number {
-    // Not in order of creation: a later proposer's ballots are not always the higher ones.
+    // The ids are scrambled, so that a later proposer does not always have the higher ballots.
     this.#proposers += 1;
     return ((this.#proposers * 7919) % 99_991) + 1;
   }
@@ -163,11 +166,11 @@ export class World {
 
   onHint(message: RegisterRequest): void {
     if (message.kind !== 'forget') return;
-    this.count('forgotten');
+    this.count('purged');
     this.invariants.onForget(message.key, message.ballot);
   }
 
-  /** An erase may take effect from its first attempt on, at most once per incarnation. */
+  /** Records an erase in the history, once per incarnation. It may take effect at any time after its first attempt. */
   onErase(key: Key, creator: number): void {
     const name = `${key} ${creator}`;
     if (this.#erases.has(name)) return;
@@ -189,7 +192,9 @@ export class World {
     const { cell, result } = outcome;
     if (result === null) return;
     if (cell === null || !cell.live || String(cell.value) !== String(result)) {
-      throw new Violation(`${operation.kind} of ${operation.key} answered [${String(result)}] with another cell`);
+      throw new Violation(
+        `${operation.kind} of ${operation.key} returned [${String(result)}], which differs from its cell`,
+      );
     }
   }
 
@@ -216,13 +221,13 @@ export class World {
     this.#runUntil(
       untilMs,
       () => this.#leftovers().length === 0,
-      () => `left behind: ${this.#leftovers().join(', ')}`,
+      () => `keys that were not erased or purged: ${this.#leftovers().join(', ')}`,
     );
   }
 
   /**
-   * Keys whose owner has ended and, when the cluster forgets, keys that are not live but not forgotten. Judged by what
-   * all members together hold: one that missed a key's last write may well keep an older cell.
+   * Lists the keys that should have been erased or purged. It uses the choice among all members, because a member that
+   * missed the last write of a key may keep an older cell.
    */
   #leftovers(): string[] {
     const cells = this.#chosenCells();
@@ -256,7 +261,7 @@ export class World {
     while (!isSettled()) {
       for (let i = 0; i < 20; i++) {
         if (!this.schedule.step(untilMs)) {
-          throw new Violation(`not settled ${SETTLED_MS} ms after healing: ${describe()}`);
+          throw new Violation(`the cluster has not settled ${SETTLED_MS} ms after healing: ${describe()}`);
         }
       }
     }

@@ -1,6 +1,6 @@
 /**
- * Seeds that found something once: `test/sim/seeds.txt`, one `SCENARIO SEED [SETTINGS]` per line, `#` for remarks. They
- * run with `all` and in the tests, always.
+ * Reads the regression seeds in `test/sim/seeds.txt`. Each line is `SCENARIO SEED [SETTINGS]`, and `#` starts a
+ * comment. `npm run sim -- all` and the tests run these seeds.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +25,8 @@ export function parseKnownSeeds(text: string): readonly KnownSeed[] {
   for (const line of text.split('\n')) {
     const [scenario = '', seed = '', settings] = line.replace(/#.*/, '').trim().split(/\s+/);
     if (scenario === '') continue;
-    if (!/^\d+$/.test(seed)) throw new UsageError(`${SEEDS_FILE} has lines 'SCENARIO SEED [SETTINGS]', not '${line}'`);
+    if (!/^\d+$/.test(seed))
+      throw new UsageError(`Invalid line in ${SEEDS_FILE}: '${line}'. Use 'SCENARIO SEED [SETTINGS]'.`);
     known.push({ scenario, seed: Number(seed), knobs: settings === undefined ? {} : readKnobs(settings) });
   }
   return known;

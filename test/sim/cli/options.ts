@@ -1,6 +1,4 @@
-/**
- * The command line of the simulations, read and checked. A `UsageError` says what was wrong and what would be right.
- */
+/** Parses and validates the command line of the simulator. Invalid arguments throw a `UsageError`. */
 import { parseArgs } from 'node:util';
 import type { Knobs } from '../scenario.ts';
 
@@ -9,7 +7,7 @@ export type Mode = 'void' | 'record' | 'replay';
 export interface SimOptions {
   readonly name: string | null;
   readonly mode: Mode;
-  /** One run with this seed; null: many seeds. */
+  /** The only seed to run, or null to run a range of seeds. */
   readonly seed: number | null;
   readonly seeds: number | null;
   readonly start: number;
@@ -26,25 +24,32 @@ export interface SimOptions {
 
 export class UsageError extends Error {}
 
-export const USAGE = `npm run sim -- [NAME|all] [void|record|replay] [SEED] [options]
+export const USAGE = `Usage: npm run sim -- [NAME|all] [void|record|replay] [SEED] [options]
 
-  (nothing)                   the list of scenarios
-  NAME                        many seeds of a scenario, of all in a group (losing), or of all; stops at the first violation
-  NAME SEED                   one seed
-  NAME record SEED            one seed; writes its events to --file (by default in the system's temporary folder)
-  NAME replay [SEED]          runs what was recorded again and compares every event
-  soak [NAME]                 seed after seed until it is told to stop (SIGTERM, SIGINT) or --minutes are over
-  exhaustive [...]            the exhaustive checker of the cores
+NAME is a scenario, a group such as "losing", or "all". The default mode, void, records nothing.
 
-  --seeds N --start S         how many seeds (300 each; with all 50), from which on (1)
-  --set loss=0,op3-9=0        these settings instead of the seed's (a failing seed prints them, shrunk)
-  --off CONTROL               with one rule of the protocol switched off
-  --controls                  the rules that can be switched off, and how each is caught
-  --trace                     print every event
-  --no-shrink                 report a violation as it was found
-  --minutes M, --file F, --json, --help
+  (no arguments)       List the scenarios.
+  NAME                 Run a range of seeds. Each scenario stops at its first violation.
+  NAME SEED            Run one seed.
+  NAME record SEED     Run one seed and write its events to a file.
+  NAME replay [SEED]   Repeat a recorded run and compare every event.
+  soak [NAME]          Run new seeds until a violation, SIGINT, SIGTERM or the end of --minutes.
+  exhaustive [...]     Run the exhaustive checker, which has its own --help.
 
-Exit code 1 when something did not hold, 2 for a wrong command line.`;
+Options:
+  --seeds N            The number of seeds (default: 300, or up to 50 each for several scenarios).
+  --start S            The first seed (default: 1).
+  --set loss=0,op3-9=0 Override settings of the seed. A shrunk failure prints the settings to use.
+  --off CONTROL        Disable one rule of the protocol.
+  --controls           List the rules that can be disabled, and how each is caught.
+  --trace              Print every event.
+  --no-shrink          Report a violation without shrinking it.
+  --minutes M          The time limit of a soak.
+  --file F             The file of a recording (default: in the system's temporary directory).
+  --json               Print one JSON object per line.
+  --help               Print this help.
+
+The exit code is 1 for a violation and 2 for invalid arguments.`;
 
 const MODES: readonly string[] = ['void', 'record', 'replay'];
 
@@ -54,7 +59,7 @@ export function readOptions(args: readonly string[]): SimOptions {
   const mode = rest[0] !== undefined && MODES.includes(rest[0]) ? (rest.shift() as Mode) : 'void';
   const [seed] = rest;
   if (rest.length > 1 || (seed !== undefined && !/^\d+$/.test(seed))) {
-    throw new UsageError(`after the name come void, record or replay, and a seed, not '${rest.join(' ')}'`);
+    throw new UsageError(`Unexpected arguments '${rest.join(' ')}'. Only a mode and a seed may follow the name.`);
   }
   return {
     name,
@@ -99,22 +104,24 @@ function parse(args: readonly string[]) {
 }
 
 function wholeNumber(text: string, what: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw new UsageError(`${what} must be a whole number below 10^9, not '${text}'`);
+  if (!/^\d{1,9}$/.test(text))
+    throw new UsageError(`Invalid value '${text}' for ${what}. Use a whole number below 10^9.`);
   return Number(text);
 }
 
 function positiveNumber(text: string, what: string): number {
   const value = Number(text);
-  if (!(value > 0)) throw new UsageError(`${what} must be a number above 0, not '${text}'`);
+  if (!(value > 0)) throw new UsageError(`Invalid value '${text}' for ${what}. Use a number above 0.`);
   return value;
 }
 
-/** `loss=0,op3-9=0`: a range of numbered names has one value. */
+/** Parses settings such as `loss=0,op3-9=0`. A range assigns the same value to each numbered name in it. */
 export function readKnobs(text: string): Knobs {
   const knobs: Record<string, number> = {};
   for (const part of text.split(',')) {
     const match = /^([a-zA-Z]+)(?:(\d+)(?:-(\d+))?)?=(-?[\d.]+)$/.exec(part);
-    if (match === null) throw new UsageError(`--set takes name=number, separated by commas, not '${part}'`);
+    if (match === null)
+      throw new UsageError(`Invalid setting '${part}'. --set takes name=number pairs, separated by commas.`);
     const [, name = '', from, to = from, value] = match;
     if (from === undefined) knobs[name] = Number(value);
     else for (let i = Number(from); i <= Number(to); i++) knobs[`${name}${i}`] = Number(value);
@@ -122,7 +129,7 @@ export function readKnobs(text: string): Knobs {
   return knobs;
 }
 
-/** The text that `readKnobs` reads. */
+/** Formats settings in the syntax that `readKnobs` parses. */
 export function describeKnobs(knobs: Knobs): string {
   const parts: string[] = [];
   const items = Object.entries(knobs).map(([name, value]) => {

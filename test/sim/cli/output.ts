@@ -1,4 +1,4 @@
-/** How results are told: sentences for people, one JSON object per line for machines (`--json`). */
+/** Formats the results of runs as text. */
 import { describeKnobs } from './options.ts';
 import type { Knobs, Scenario, ScenarioReport } from '../scenario.ts';
 
@@ -10,7 +10,7 @@ export interface Failure {
   readonly report: ScenarioReport;
 }
 
-/** Sums over the seeds of one scenario. */
+/** The totals over all seeds of one scenario. */
 export interface Totals {
   readonly scenario: string;
   seeds: number;
@@ -19,7 +19,7 @@ export interface Totals {
   readonly counts: Record<string, number>;
 }
 
-/** The command that runs exactly this again. */
+/** Returns the command that repeats the failing run. */
 export function commandFor(failure: Failure, mode: 'void' | 'record' = 'void'): string {
   const { scenario, seed, knobs, off } = failure;
   const set = Object.keys(knobs).length === 0 ? '' : ` --set ${describeKnobs(knobs)}`;
@@ -48,6 +48,6 @@ export function addTo(totals: Totals, report: ScenarioReport): void {
 export function describeList(scenarios: readonly Scenario[]): string {
   const width = Math.max(...scenarios.map((scenario) => scenario.name.length));
   return scenarios
-    .map(({ name, about, mustFail }) => `${name.padEnd(width)}  ${about}${mustFail ? ' (must be caught)' : ''}`)
+    .map(({ name, about, mustFail }) => `${name.padEnd(width)}  ${about}${mustFail ? ' (broken on purpose)' : ''}`)
     .join('\n');
 }

@@ -1,6 +1,6 @@
 /**
- * `record` writes the events of one run to a file; `replay` makes the same run again and compares event by event. A
- * difference means that something other than the seed decided: a defect of the simulation or of the cores.
+ * `record` writes the events of one run to a file, and `replay` repeats the run and compares each event. A difference
+ * means that the run depends on something other than its seed, which is a bug in the simulator or in the library.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,9 +18,9 @@ interface Head {
 }
 
 export interface Difference {
-  /** Number of the event, from 1. */
+  /** The number of the event, starting at 1. */
   readonly event: number;
-  /** null: there is none any more. */
+  /** Null if the recording has ended before this event. */
   readonly recorded: string | null;
   readonly now: string | null;
 }
@@ -34,7 +34,8 @@ function tail(report: ScenarioReport): string {
 }
 
 export async function record(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
-  if (options.file !== null && scenarios.length > 1) throw new UsageError('--file takes one scenario, not many');
+  if (options.file !== null && scenarios.length > 1)
+    throw new UsageError('--file needs a single scenario, but the name matches several.');
   for (const scenario of scenarios) {
     const seed = options.seed ?? options.start;
     const lines: string[] = [];
@@ -47,7 +48,7 @@ export async function record(scenarios: readonly Scenario[], options: SimOptions
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, [JSON.stringify(head), ...lines.map(oneLine), tail(report), ''].join('\n'));
     console.log(`${scenario.name}, seed ${seed}: ${lines.length} events in ${path}; digest ${report.digest}`);
-    if (report.violation !== null) console.log(`  it ends with: ${report.violation}`);
+    if (report.violation !== null) console.log(`  violation: ${report.violation}`);
   }
   return 0;
 }
@@ -58,7 +59,7 @@ export async function replay(scenarios: readonly Scenario[], options: SimOptions
     const path = fileFor(options, scenario.name, options.seed ?? options.start);
     const { head, events, end } = readRecording(path);
     if (head.scenario !== scenario.name)
-      throw new UsageError(`${path} was recorded from ${head.scenario}, not ${scenario.name}`);
+      throw new UsageError(`${path} is a recording of ${head.scenario}, not of ${scenario.name}.`);
     const difference = await compare(scenario, head, events, end);
     if (difference === null) {
       console.log(`${scenario.name}, seed ${head.seed}: all ${events.length} events are the same`);
@@ -79,14 +80,14 @@ function readRecording(path: string): { head: Head; events: readonly string[]; e
   try {
     text = readFileSync(path, 'utf8');
   } catch {
-    throw new UsageError(`there is no recording ${path}: make it with record`);
+    throw new UsageError(`Cannot read the recording ${path}. Create it with the record mode first.`);
   }
   const [first = '', ...rest] = text.trimEnd().split('\n');
   const end = rest.pop() ?? '';
   return { head: JSON.parse(first) as Head, events: rest, end };
 }
 
-/** The first difference, or null. The digests at the end are compared as one more event. */
+/** Returns the first difference, or null. The final digest is compared as one more event. */
 async function compare(
   scenario: Scenario,
   head: Head,
@@ -107,7 +108,7 @@ async function compare(
   return tail(report) === end ? null : { event: count + 1, recorded: end, now: tail(report) };
 }
 
-/** Compares one recorded run with a second one, in memory. */
+/** Runs a seed twice and compares the events in memory. */
 export async function compareTwice(scenario: Scenario, seed: number): Promise<Difference | null> {
   const lines: string[] = [];
   const report = await scenario.run(seed, { print: (line) => lines.push(oneLine(line)) });

@@ -1,7 +1,7 @@
 /**
- * Makes a failing run smaller: each knob of the scenario is lowered in turn (0, half, one less; in groups for planned
- * things) as long as the run still fails, until nothing can be lowered any more or the tries are used up. Any
- * violation counts as the same failure: a smaller run that breaks otherwise is as good a find.
+ * Shrinks a failing run. Each setting is lowered in turn (to zero, to half, by one) for as long as the run still fails,
+ * until no setting can be lowered or a limit is reached. Any violation counts as the same failure, because a smaller
+ * run that fails differently is just as useful.
  */
 import type { Knobs, Scenario, ScenarioReport } from '../scenario.ts';
 
@@ -56,8 +56,8 @@ export async function shrink(
 }
 
 /**
- * Planned things (`op3`, `fault1`): halves of what is left of them, then quarters, and so on; singles come with the
- * rest.
+ * Removes planned operations and faults (`op3`, `fault1`) in groups: first halves, then quarters, and so on. The caller
+ * removes single items.
  */
 async function dropGroups(drawn: Knobs, attempt: (changes: Knobs) => Promise<boolean>): Promise<boolean> {
   let lowered = false;

@@ -1,6 +1,6 @@
 /**
- * Seed after seed, scenario after scenario, until it is told to stop. Begins at a seed taken from the time unless one
- * is given, so that every soak sees new ones; a line of progress now and then. The first violation ends it.
+ * The `soak` command runs the scenarios in rotation until a violation, a signal or the time limit ends it. By default
+ * the first seed is derived from the current time, so that every soak covers new seeds.
  */
 import { addTo, describeTotals } from './output.ts';
 import { UsageError } from './options.ts';
@@ -10,12 +10,13 @@ import type { SimOptions } from './options.ts';
 import type { Scenario } from '../scenario.ts';
 
 const PROGRESS_MS = 10_000;
-/** Seeds of one scenario before the next has its turn. */
+/** The number of seeds that one scenario runs before the next scenario takes over. */
 const TURN = 10;
 
 export async function soak(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
   const running = scenarios.filter((scenario) => scenario.mustFail !== true);
-  if (running.length === 0) throw new UsageError('soak takes scenarios that hold');
+  if (running.length === 0)
+    throw new UsageError('Cannot soak a scenario that is broken on purpose. Choose another one.');
   let isTold = false;
   const stop = (): void => {
     isTold = true;
@@ -27,11 +28,12 @@ export async function soak(scenarios: readonly Scenario[], options: SimOptions):
   const totals: Totals = { scenario: 'soak', seeds: 0, events: 0, seconds: 0, counts: {} };
   let toldMs = startedMs;
   try {
-    if (!options.json) console.log(`soak of ${running.length} scenarios from seed ${first} on; Ctrl-C ends it`);
+    if (!options.json)
+      console.log(`Soaking ${running.length} scenarios, starting at seed ${first}. Press Ctrl-C to stop.`);
     for (let turn = 0; ; turn++) {
       for (const scenario of running) {
         for (let i = 0; i < Math.ceil(TURN / (scenario.oneIn ?? 1)); i++) {
-          // A signal is only heard between turns of the event loop.
+          // Yield to the event loop, so that the signal handlers can run.
           await new Promise((resolve) => setImmediate(resolve));
           const nowMs = performance.now();
           totals.seconds = (nowMs - startedMs) / 1000;

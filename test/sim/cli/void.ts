@@ -1,5 +1,6 @@
 /**
- * Runs seeds of scenarios one after the other; the first violation ends it, shrunk, with the command that replays it.
+ * The default mode, `void`, runs seeds without recording them. A scenario stops at its first violation, which is shrunk
+ * and printed with the command that replays it.
  */
 import { addTo, describeFailure, describeTotals } from './output.ts';
 import { readKnownSeeds, SEEDS_FILE } from './known.ts';
@@ -51,12 +52,12 @@ async function runSeeds(scenario: Scenario, first: number, count: number, option
   return 1;
 }
 
-/** Seeds that found something once. */
+/** Runs the regression seeds in seeds.txt. */
 async function runKnown(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
   let code = 0;
   for (const { scenario: name, seed, knobs } of readKnownSeeds()) {
     const scenario = scenarios.find((one) => one.name === name);
-    if (scenario === undefined) throw new UsageError(`${SEEDS_FILE} names ${name}, which is no scenario`);
+    if (scenario === undefined) throw new UsageError(`${SEEDS_FILE} names the unknown scenario '${name}'.`);
     const report = await scenario.run(seed, { ...scenarioOptions(options, null), knobs });
     if (report.violation === null) continue;
     code = 1;
@@ -65,13 +66,13 @@ async function runKnown(scenarios: readonly Scenario[], options: SimOptions): Pr
   return code;
 }
 
-/** The setup is wrong on purpose: a violation is what it is there for. */
+/** Reports a scenario that is broken on purpose. Such a scenario passes only if it finds a violation. */
 function reportMustFail(totals: Totals, failure: Failure | null, options: SimOptions): number {
   const ok = failure !== null;
   if (options.json) console.log(JSON.stringify({ ok, ...totals, caughtAt: failure?.seed ?? null }));
   else if (ok)
-    console.log(`${totals.scenario}: caught at seed ${failure.seed}, as it must be: ${failure.report.violation ?? ''}`);
-  else console.error(`${totals.scenario}: not caught in ${totals.seeds} seeds: the checks do not work`);
+    console.log(`${totals.scenario}: expected violation at seed ${failure.seed}: ${failure.report.violation ?? ''}`);
+  else console.error(`${totals.scenario}: no violation in ${totals.seeds} seeds, although it is broken on purpose`);
   return ok ? 0 : 1;
 }
 
@@ -86,6 +87,6 @@ export async function reportFailure(scenario: Scenario, found: Failure, options:
   if (options.json) console.log(JSON.stringify({ ok: false, ...found, shrunk: { knobs, report } }));
   else
     console.error(
-      `shrunk in ${tries} runs:\n${describeFailure(shrunk)}\nkeep it: ${found.scenario} ${found.seed} in ${SEEDS_FILE}`,
+      `Shrunk in ${tries} runs:\n${describeFailure(shrunk)}\nTo keep this seed, add '${found.scenario} ${found.seed}' to ${SEEDS_FILE}.`,
     );
 }

@@ -26,7 +26,7 @@ export class ActorHistory {
     return attempt;
   }
 
-  /** A caller or a watcher has seen this state. */
+  /** Checks a state that a caller or a watcher has seen. */
   onSeen(ids: Ids): void {
     if (ids.some((id, i) => id !== (this.longest[i] ?? id)))
       throw new Violation(`a state was lost: both [${ids.join()}] and [${this.longest.join()}] were seen`);
@@ -36,7 +36,8 @@ export class ActorHistory {
 
   onRead({ id, seen }: Attempt, ids: Ids): void {
     this.onSeen(ids);
-    if (ids.length < seen) throw new Violation(`call ${id} is stale: it has read ${ids.length} of ${seen} ids`);
+    if (ids.length < seen)
+      throw new Violation(`call ${id} is stale: it read ${ids.length} ids, but ${seen} were seen before it began`);
   }
 
   onAdded({ id }: Attempt, ids: Ids): void {
@@ -51,7 +52,7 @@ export class ActorHistory {
         id < 0
           ? this.longest.slice(0, index).includes(-id)
           : this.#attempts.some((one) => one.id === id && !one.isRefused && one.seen <= index);
-      if (!isExplained) throw new Violation(`${id} must not be in [${this.longest.join()}]`);
+      if (!isExplained) throw new Violation(`no valid call or timer explains the id ${id} in [${this.longest.join()}]`);
     }
   }
 }

@@ -1,4 +1,4 @@
-/** Which methods of which durable actors are called in a run, from where, and when. */
+/** Draws the calls of durable actors for a run: their methods, actors, calling nodes and times. */
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 

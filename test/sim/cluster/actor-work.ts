@@ -108,7 +108,8 @@ export class ActorWork {
   async #watch({ life, counters, watched }: Instance, history: ActorHistory, key: number): Promise<void> {
     try {
       for await (const { ids } of counters.watch(String(key))) {
-        if (ids.length < (watched[key]?.length ?? 0)) throw new Violation(`a watcher of actor ${key} has gone back`);
+        if (ids.length < (watched[key]?.length ?? 0))
+          throw new Violation(`a watcher of actor ${key} yielded an older state`);
         history.onSeen((watched[key] = ids));
       }
     } catch (error) {

@@ -44,7 +44,9 @@ export class Checks {
     }
   }
 
-  /** All nodes run and know the newest configuration, every vote that can be filled is, and nothing is waited for. */
+  /**
+   * Whether all nodes run in the newest configuration, every vote that can be filled is filled, and no node is waiting.
+   */
   isSettled(): boolean {
     const { sites } = this.#world;
     const epoch = this.#hardStates.newest?.epoch;

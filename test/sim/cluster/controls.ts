@@ -10,10 +10,10 @@ import type { ModuleReplacement } from './system.ts';
 export interface ClusterControl {
   readonly name: string;
   readonly rule: string;
-  /** Whose seeds find it. */
+  /** The scenario that finds the violation. */
   readonly scenario: string;
   readonly seedsMax: number;
-  /** Where the seeds begin, for what few of them catch; default 1. */
+  /** The first seed to try, for a control that few seeds catch. Default: 1. */
   readonly seedFrom?: number;
   readonly replacements: readonly ModuleReplacement[];
 }
@@ -131,7 +131,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ]),
   control(
     'mass-unobserved',
-    'a member that is asked for one of many keys that have ended together says so',
+    'a member reports its observation when it gets a Prepare for one of many keys that ended together',
     'restarts',
     60,
     ['bucket/acceptor/mass-ends', 'observe(this.#core, key, bind.life, []);', ''],
@@ -161,10 +161,11 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ...REDIS_CONTROLS,
 ];
 
-/** The replacements of a control. @throws for a name that none has */
+/** Returns the replacements of the named control. Throws if there is no such control. */
 export function replacementsOf(off: string | undefined): readonly ModuleReplacement[] {
   if (off === undefined) return [];
   const control = CLUSTER_CONTROLS.find(({ name }) => name === off);
-  if (control === undefined) throw new Error(`no control of whole clusters is called '${off}'; --controls lists them`);
+  if (control === undefined)
+    throw new Error(`Unknown control '${off}' for a cluster scenario. List the controls with --controls.`);
   return control.replacements;
 }

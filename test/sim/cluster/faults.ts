@@ -1,15 +1,15 @@
-/** The faults of the machines, their disks and their network. */
+/** Injects the planned faults into the machines, their disks and their network. */
 import { DATA_DIR } from '../../../kv/tools/testing/world.ts';
 import type { HardStates } from './hard-states.ts';
 import type { Operators } from './operators.ts';
 import type { PlannedFault } from './plan.ts';
 import type { Site, World } from './world.ts';
 
-/** A machine whose program ended starts it again after that long at the earliest. */
+/** The minimum time before a node restarts. */
 const RESTART_MS = 5;
-/** Most hang for longer than a node waits for its disk, and some still when all else has healed. */
+/** Most disk hangs outlast a node's disk timeout, and some continue after all other faults have healed. */
 const HANG_MS_MAX = 25_000;
-/** Two that do not reach each other, while others reach both, stop nothing: so it may last. */
+/** A broken link between two nodes may last long, because the cluster keeps working while other nodes reach both. */
 const LINK_MS_MAX = 10_000;
 const TABLES = `${DATA_DIR}/buckets`;
 
@@ -19,7 +19,7 @@ export class Faults {
   readonly #hardStates: HardStates;
   readonly #operators: Operators;
   readonly #onSkewed: (site: Site) => void;
-  /** Of blocked directions, how many faults block each. */
+  /** The number of faults that block each direction, indexed by `from * 64 + to`. */
   readonly #blocks: Map<number, number> = new Map();
   readonly #awaitingSave: PlannedFault[] = [];
   #isHealed = false;
@@ -45,7 +45,7 @@ export class Faults {
     this.#later(random.pick([0, random.between(0, 4 * parameters.latencyMs[1])]), () => this.#strike({ ...fault, a }));
   }
 
-  /** Everything works again from now on, and every machine runs. */
+  /** Ends the faults, and starts or resumes every node. */
   heal(): void {
     this.#isHealed = true;
     const { network, sites } = this.#world;
@@ -73,7 +73,7 @@ export class Faults {
       case 'nodeSplit':
         return this.#partition(1 << fault.a, false, fault.isTold, forMs);
       case 'link':
-        this.#world.note(fault.a, 'is cut off', `from n${fault.b + 1}`);
+        this.#world.note(fault.a, 'is partitioned', `from n${fault.b + 1}`);
         this.#cut(fault.a, fault.b, fault.isTold, fault.roll * LINK_MS_MAX);
         return this.#cut(fault.b, fault.a, false, fault.roll * LINK_MS_MAX);
       case 'slow':
@@ -158,7 +158,7 @@ export class Faults {
     this.#later(RESTART_MS + forMs, () => this.#world.start(site));
   }
 
-  /** These machines lose power; they come back one after the other. */
+  /** These machines lose power at once, and restart at different times. */
   #blackout(sites: readonly Site[], forMs: number): void {
     const { random } = this.#world;
     this.#world.note(-1, 'blackout');
@@ -169,7 +169,9 @@ export class Faults {
     }
   }
 
-  /** Any number of machines may end at once, unless that costs them their tables. */
+  /**
+   * Whether the node may crash or stop. That is always allowed with disk storage, because the node keeps its tables.
+   */
   #mayEnd(site: Site): boolean {
     const { storage, isReckless } = this.#world.parameters;
     return storage === 'disk' || isReckless || this.#hardStates.canSpare(site);
@@ -194,7 +196,7 @@ export class Faults {
     for (const site of leaving) this.#startAgain(site, forMs);
   }
 
-  /** The machine comes back with an empty disk. */
+  /** Crashes the machine, which restarts with an empty disk. */
   #wipe(site: Site, { isTold, forMs }: PlannedFault): void {
     if (!this.#mayLoseData(site)) return;
     this.#crash(site, isTold, forMs);
@@ -206,7 +208,7 @@ export class Faults {
     this.#hardStates.loseDirectory(site);
   }
 
-  /** One table file is lost or has a flipped bit when the machine comes back. */
+  /** Crashes the machine, and truncates one of its table files or flips a bit in it. */
   #damage(site: Site, { isTold, forMs, roll }: PlannedFault): void {
     if (!this.#mayLoseData(site)) return;
     this.#crash(site, isTold, forMs);
@@ -214,7 +216,7 @@ export class Faults {
     // The only member of a cluster refuses to start with damaged tables.
     if (disk === undefined || !hard?.syncedEpoch || hard.config?.members.length === 1) return;
     const names = disk.names().filter((name) => name.startsWith(`${hard.generation}.`));
-    // Damage after the watermark cannot be told from a torn write, and the oldest segments may be obsolete.
+    // Damage after the watermark looks like a torn write, and the oldest segments may be obsolete.
     const segment = Math.max(0, ...names.map((name) => Number(/synced-(\d+)-[1-9]/.exec(name)?.[1] ?? 0)));
     const manifest = `${hard.generation}.manifest`;
     const isListed = segment >= Number(/"firstSegment":(\d+)/.exec(String(disk.syncedBytes(manifest)))?.[1]);
@@ -238,7 +240,7 @@ export class Faults {
     return others.some(({ config, syncedEpoch }) => config?.epoch === newest.epoch && syncedEpoch > 0);
   }
 
-  /** A node without other members would refuse to start. */
+  /** Makes syncs fail with this probability. It skips the only member of a cluster, which would refuse to start. */
   #failSyncs(site: Site, chance: number): void {
     const disk = site.folders.get(TABLES);
     if (disk === undefined || (this.#hardStates.of(site)?.config?.members.length ?? 1) === 1) return;
@@ -246,7 +248,7 @@ export class Faults {
     disk.failure = chance;
   }
 
-  /** Also when it stopped only after everything had healed. */
+  /** Restarts a node, even if it finished stopping only after the faults had healed. */
   #startAgain(site: Site, forMs: number): void {
     if (this.#isHealed) this.#world.start(site);
     else this.#later(RESTART_MS + forMs, () => this.#world.start(site));
@@ -256,16 +258,16 @@ export class Faults {
     const { life } = site;
     if (life === null || life.isFrozen) return;
     this.counts.freezes += 1;
-    this.#world.note(site.place, isAsleep ? 'sleeps' : 'stands still');
+    this.#world.note(site.place, isAsleep ? 'sleeps' : 'is paused');
     life.freeze(isAsleep);
     this.#later(forMs, () => {
       if (life.isOver) return;
-      this.#world.note(site.place, 'goes on');
+      this.#world.note(site.place, 'resumes');
       life.thaw();
     });
   }
 
-  /** Often it ends with the program, which comes back with what it had saved before. */
+  /** Fills the disk. The node often crashes when the fault ends, and then restarts from what it had saved before. */
   #fillDisk(site: Site, { forMs, roll, isTold }: PlannedFault): void {
     this.counts.fullDisks += 1;
     this.#world.note(site.place, 'disk is full');
@@ -276,13 +278,15 @@ export class Faults {
     });
   }
 
-  /** A start that met the full disk may fail a moment later. */
+  /**
+   * Frees the disk and records the time, because a startup that ran into the full disk may still fail a moment later.
+   */
   #freeDisk(site: Site, faults: number): void {
     site.fullDisk -= faults;
     if (faults > 0) site.diskBackMs = Math.max(site.diskBackMs, this.#world.nowMs);
   }
 
-  /** One of the store's processes on a machine: it loses nothing. */
+  /** Kills one of the store's processes on a machine. This loses no data. */
   #kill(site: Site, roll: number): void {
     const { bucket, parameters, system } = this.#world;
     const parts = ['Acceptor', 'Proposer', 'Learner'].map((part) => `${bucket}.${part}`);

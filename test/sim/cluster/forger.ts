@@ -1,7 +1,7 @@
 /**
- * A process with a fault on some machine, which answers the proposers of others: in the name of every member, for every
- * round that runs there, that all was taken and accepted. It knows all but what a proposer tells only the members that
- * it asks.
+ * Simulates a faulty process that sends forged replies to the proposers of other nodes. It claims that every member has
+ * accepted every running ballot. It knows everything except the random number that a proposer sends only to the
+ * members.
  */
 import { fieldsOf } from '../../../kv/storage/fields.ts';
 import type { RegisterReply } from '../../../kv/paxos/messages.ts';

@@ -1,6 +1,6 @@
 /**
- * Writes of holders to a key that their lock guards. Some come late, like those of a holder that was paused and does
- * not know that it has lost the lock. The tokens must order them, whatever the clocks did.
+ * Lock holders write to a key with their fencing token. Some writes are late, like those of a paused holder that does
+ * not know that it has lost the lock. The tokens must order the writes regardless of the clocks.
  */
 import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';

@@ -1,4 +1,4 @@
-/** What the disks of all machines hold, as no node can see it: who is a member, and who still has its tables. */
+/** A global view of the disks of all machines. It shows which nodes are members and which still have their tables. */
 import type { Config } from '../../../kv/paxos/messages.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
 import { hasMember, isComplete, selectSources, transferQuorum } from '../../../kv/paxos/transfer.ts';
@@ -50,7 +50,7 @@ export class HardStates {
     return this.#lost.has(site) && this.#lost.get(site) === this.of(site)?.generation;
   }
 
-  /** The hard states of these machines, corrected by the losses. */
+  /** Returns the hard states of these machines, adjusted for the losses that they do not show yet. */
   actual(sites: readonly Site[] = this.#world.sites): HardState[] {
     return sites.flatMap((site) => {
       const hard = this.of(site);

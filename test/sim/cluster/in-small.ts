@@ -1,6 +1,6 @@
 /**
- * A run has three keys, and a clock that stands still while code runs: what a member does with a million would never
- * happen in it. With these limits all of that happens with three.
+ * Patches that lower the limits of the library. A run has only a few keys, and virtual time does not advance while code
+ * runs. Without these patches, a run would never reach the code that handles large amounts of data.
  */
 import type { ModuleReplacement } from './system.ts';
 
@@ -40,7 +40,7 @@ export const IN_SMALL: readonly ModuleReplacement[] = [
     from: 'export async function openPostgres(url, host) {',
     to: 'export async function openPostgres(url, host) { return new PostgresBackend(host.env.connectPostgres, host);',
   },
-  // one step a turn, and the next turn when a message could have come
+  // Time-sliced work does one step per slice, and pauses long enough for a message to arrive between two slices.
   { module: 'kv/common/time-slicing', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
   {
     module: 'kv/common/time-slicing',

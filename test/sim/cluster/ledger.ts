@@ -59,7 +59,7 @@ export class Ledger {
     this.#isHealed = true;
   }
 
-  /** After a reset, nothing is promised about the earlier keys. */
+  /** After a reset, the earlier keys have no guarantees. */
   onDataLost(): void {
     this.#items = [];
   }

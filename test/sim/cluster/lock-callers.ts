@@ -20,7 +20,7 @@ export interface Call {
     readonly timeoutMs: number;
     readonly takeover: 'fenced' | 'exclusive';
   };
-  /** It was made after the faults had healed, and is repeated until it succeeds. */
+  /** Whether the request was made after the faults had healed. Such a request is repeated until it succeeds. */
   readonly isProbe: boolean;
 }
 
@@ -28,13 +28,15 @@ export interface CallerContext {
   readonly world: World;
   readonly locks: LockParameters;
   readonly checks: LockChecks;
-  /** Nothing fails in this run. */
+  /** Whether the run has no faults. */
   readonly isCalm: boolean;
-  /** A lock or role with this key has just been granted. */
+  /** Called when a lock or role with this key has been granted. */
   onGranted(key: number): void;
 }
 
-/** Without faults, a request reaches its queue and a free lock is granted within this time, which is below a poll. */
+/**
+ * The time within which a run without faults queues a request and grants a free lock. It is below the polling interval.
+ */
 export function promptMs({ parameters }: World): number {
   return 500 + 80 * parameters.latencyMs[1];
 }
@@ -46,7 +48,7 @@ export function sleepOn(life: Life, ms: number): Promise<void> {
 export class LockCallers {
   readonly writes: GuardedWrites;
   readonly #context: CallerContext;
-  /** Only in a calm run without steals, for the check of the FIFO order. */
+  /** The grants so far, for the FIFO check. They are recorded only in runs without faults and steals. */
   readonly #grants: { readonly call: Call; readonly token: number }[] = [];
 
   constructor(context: CallerContext) {
@@ -122,7 +124,8 @@ export class LockCallers {
         other.token < token &&
         other.call.sinceMs > call.sinceMs + promptMs(world),
     );
-    if (overtaker !== undefined) world.fail(new Violation(`${overtaker.call.name} has overtaken ${call.name}`));
+    if (overtaker !== undefined)
+      world.fail(new Violation(`${overtaker.call.name} got the lock before the earlier ${call.name}`));
     this.#grants.push({ call, token });
   }
 }

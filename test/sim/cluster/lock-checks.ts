@@ -1,5 +1,6 @@
 /**
- * The safety of locks and roles as their holders see it: mutual exclusion, tokens, and the promise of `remainingMs`.
+ * Checks the safety of locks and roles as their holders see it: mutual exclusion, increasing tokens, and the time that
+ * `remainingMs` guarantees.
  */
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { Life } from '../../../kv/tools/testing/life.ts';
@@ -20,7 +21,7 @@ export interface Holder {
   /** Default: 1. */
   readonly permits?: number;
   readonly isFenced?: boolean;
-  /** Whether `remainingMs` no longer binds, for a reason that only the workload knows. */
+  /** Whether the guarantee of `remainingMs` no longer applies, for a reason that only the workload knows. */
   readonly isPromiseVoid?: () => boolean;
 }
 
@@ -82,11 +83,12 @@ export class LockChecks {
     }
   }
 
-  /** No holder may count on a lease that has expired. */
+  /** Checks that no holder still relies on a lease that has expired. */
   onLeaseExpired(owner: Life): void {
     const holders = [...this.#active.values()].flat().filter(({ life }) => life === owner && !life.isOver);
     const unaware = holders.find(({ hold }) => (hold?.remainingMs() ?? 0) > 0);
-    if (unaware !== undefined) this.#world.fail(new Violation(`the lease of ${describe(unaware)} has expired early`));
+    if (unaware !== undefined)
+      this.#world.fail(new Violation(`the lease of ${describe(unaware)} expired while remainingMs was still positive`));
   }
 
   isHeld(resource: string): boolean {
@@ -106,10 +108,10 @@ export class LockChecks {
     // Another node may have seen the last renewal at once, and may expire the lease one duration later.
     const renewedMs = this.#world.backend.renewedMs.get(holder.life) ?? Infinity;
     if (holder.promisedMs > renewedMs + (this.#locks.leasesMs[holder.life.machine.place] as number))
-      throw new Violation(`${describe(holder)} was promised more time than its lease has`);
+      throw new Violation(`${describe(holder)} has a remainingMs that outlasts its lease`);
   }
 
-  /** Returns what is wrong about a new holder, given an earlier one. */
+  /** Compares a new holder with an earlier holder, and returns the violation or null. */
   #compare(holder: Tracked, other: Tracked): string | null {
     if (holder.hold === null || (holder.permits > 1 && other.permits > 1)) return null;
     if (holder.token === other.token) return `with the token of ${describe(other)}`;
@@ -122,10 +124,13 @@ export class LockChecks {
     if (isNodeEnding || hold?.state === 'released' || other.isPromiseVoid?.() || this.#mayBeDisplaced(other))
       return null;
     const leftMs = promisedMs - this.#world.nowMs;
-    return leftMs > 0 ? `although ${describe(other)} was promised ${leftMs} ms more` : null;
+    return leftMs > 0 ? `although ${describe(other)} was guaranteed another ${leftMs} ms` : null;
   }
 
-  /** A holder that was paused beyond its deadline continues until its timers have run. Timers do not count a sleep. */
+  /**
+   * Whether mutual exclusion applies to the holder now. A holder that was paused beyond its deadline continues until
+   * its timers have run, and timers do not advance while the machine sleeps.
+   */
   #isAccountable({ life, hold }: Holder): boolean {
     if (life.isFrozen || (this.#stepped.has(life) && (life.woke.wasAsleep || this.#slept.has(life)))) return false;
     if ((hold?.remainingMs() ?? 0) > 0) return true;
@@ -133,7 +138,7 @@ export class LockChecks {
     return life.woke.atMs + (this.#slept.has(life) || life.woke.wasAsleep ? leaseMs : stopMs) <= this.#world.nowMs;
   }
 
-  /** Whether only its token orders it before later holders. */
+  /** Whether the holder may overlap with later holders, in which case only its token orders it before them. */
   #mayBeDisplaced({ isFenced, resource, token }: Tracked): boolean {
     return isFenced || this.steals.some((steal) => steal.resource === resource && (steal.token ?? Infinity) > token);
   }

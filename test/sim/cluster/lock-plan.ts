@@ -1,4 +1,4 @@
-/** Which locks and roles are requested in a run, in what way, for how long, and when the callers give up. */
+/** Draws the requests for locks and roles in a run: their kinds, options, durations and cancellations. */
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 
@@ -10,7 +10,7 @@ export interface LockSpec {
   readonly isCrowd?: true;
   /** Leaders, singletons, `{ global }` names, cron and once are used too. */
   readonly hasRoles?: true;
-  /** The registers fail in every way that their interface allows (unreliable-registers.ts). It needs `isSmall`. */
+  /** The registers fail in every way that their interface allows (unreliable-registers.ts). Requires `isSmall`. */
   readonly isBackendUnreliable?: true;
 }
 
@@ -19,17 +19,17 @@ export interface LockParameters {
   readonly isCrowd: boolean;
   readonly hasRoles: boolean;
   readonly keys: number;
-  /** By machine. */
+  /** The lease duration of each machine. */
   readonly leasesMs: readonly number[];
   /** Every node always holds a lock of its own. Otherwise an idle lease would end and hide a stranded request. */
   readonly keepsLeases: boolean;
   /** The machine with the slowest clock, and whether its timers are late too. */
   readonly slowest: number;
   readonly hasLateTimers: boolean;
-  /** Shares of the requests. */
+  /** The shares of the requests that steal, and that allow a fenced takeover. */
   readonly steals: number;
   readonly fenced: number;
-  /** Shares of the backend's operations and hints. */
+  /** The shares of backend operations that fail or are delayed, and of hints that are lost. */
   readonly backendFaults: number;
   readonly backendDelays: number;
   readonly lostHints: number;

@@ -29,8 +29,9 @@ const FAILURES: readonly ((stage: Stage) => PlannedFault[])[] = [
 ];
 
 /**
- * The holder's timers do not count a sleep, so it still runs for a moment after its lease has expired. Its network
- * returns later, because otherwise the other nodes would tell it at once.
+ * Draws a run in which the holder's machine sleeps. Timers do not advance during a sleep, so the holder still runs for
+ * a moment after its lease has expired. Its network returns later, because otherwise the other nodes would notify it at
+ * once.
  */
 export function drawSleep(random: Random, parameters: Parameters): Plot {
   const sleep = (stage: Stage): PlannedFault[] => [
@@ -76,7 +77,7 @@ function changeMembers(stage: Stage): PlannedFault[] {
   return [cannotSend(stage), fault(stage, 'wipe', { a: stage.others[2] as number, atMs, forMs: 0, isTold: true })];
 }
 
-/** The holder still receives messages. */
+/** Blocks the messages that the holder sends. The holder still receives messages. */
 function cannotSend(stage: Stage): PlannedFault {
   const side = stage.others.reduce((bits, place) => bits | (1 << place), 0);
   return fault(stage, 'partition', { side, isOneWay: true, isTold: false });

@@ -15,13 +15,13 @@ import type { Site, World } from './world.ts';
 /** Runs the world until `describeMissing` returns nothing, and fails if that takes too long. */
 export type Await = (describeMissing: () => string[], timeoutMs?: number) => Promise<void>;
 
-/** The errors that a request may end with. The second list needs a fault or a steal. */
+/** The errors that a request may end with. Those in `DISTURBED` are allowed only with faults or steals. */
 const CANCELLED: readonly string[] = ['aborted', 'timeout'];
 const DISTURBED: readonly string[] = ['lock_lost', 'stopped', 'no_bucket'];
-/** What else a request may end with if it does not wait for a quorum. */
+/** Further errors that are allowed for a request that does not wait for a quorum. */
 const REFUSED: readonly string[] = ['no_quorum', 'unknown'];
 const RETRY_MS = 200;
-/** Entries of expired leases are removed after a minute. */
+/** The time allowed for cleanup. The library removes the entries of expired leases after a minute. */
 const SWEPT_MS = 150_000;
 
 interface OpenRequest {
@@ -41,7 +41,7 @@ export class LockWork implements CallerContext {
   readonly #lockCallers: LockCallers;
   readonly #roleCallers: RoleCallers;
   readonly #open = new Map<number, OpenRequest>();
-  /** The process of each node that runs until the requests have ended. */
+  /** For each node, a background process that runs until all requests have ended. */
   readonly #residents = new Map<Life, Pid>();
   #hasResidents = false;
   #planned = 0;
@@ -126,7 +126,7 @@ export class LockWork implements CallerContext {
     }, SWEPT_MS);
   }
 
-  /** No request remains, so an entry of a live lease is stranded. */
+  /** Waits until all queues are empty. No request remains, so any entry of a live lease is stranded. */
   async #checkQueuesEmpty(until: Await): Promise<void> {
     const { life, quorate } = this.world.sites[0] as Site;
     let missing = ['the locks cannot be listed'];
@@ -135,7 +135,9 @@ export class LockWork implements CallerContext {
         const listed = await this.world.system.Paxtor.query().catch(() => null);
         const stranded = listed?.filter(({ key }) => typeof key === 'number');
         missing =
-          stranded?.map(({ key, holders }) => `${holders[0]?.node} is stranded in lock ${String(key)}`) ?? missing;
+          stranded?.map(
+            ({ key, holders }) => `${holders[0]?.node} still holds lock ${String(key)} without a request`,
+          ) ?? missing;
       }
     });
     await until(() => missing);
@@ -238,7 +240,8 @@ export class LockWork implements CallerContext {
       (kind === 'global' && code === 'already_started') ||
       (!this.isCalm && isServer && (error instanceof CallError || error instanceof StartError)) ||
       ((!this.isCalm || this.locks.steals > 0) && isDisturbed);
-    if (!isExpected) this.world.fail(new Violation(`${name} (${kind}) has ended with ${code}: ${String(error)}`));
+    if (!isExpected)
+      this.world.fail(new Violation(`${name} (${kind}) failed with the unexpected error ${code}: ${String(error)}`));
     this.#counts[code === 'lock_lost' ? 'lostLocks' : 'failedRequests'] += 1;
     return code;
   }
@@ -252,7 +255,7 @@ export class LockWork implements CallerContext {
   #cancelLater({ request: { id, cancel }, life, quorate, pid, abort }: OpenRequest): void {
     life.after(cancel?.afterMs ?? 0, '', () => {
       if (!this.#open.has(id) || abort.signal.aborted || quorate.node.isStopping) return;
-      this.world.note(life.machine.place, `request ${id} is cancelled`, cancel?.how);
+      this.world.note(life.machine.place, `request ${id} is canceled`, cancel?.how);
       const reason = cancel?.how === 'kill' ? this.world.system.Exit.kill : 'cancelled';
       if (cancel?.how === 'abort') abort.abort();
       else quorate.node.spawn((self) => self.exit(pid, reason));

@@ -1,6 +1,6 @@
 /**
- * Runs in which votes change hands, and one machine is permanently lost at some moment of that. The store must keep
- * serving. Random faults rarely hit those moments.
+ * Runs in which one machine is permanently lost during a membership change. The store must keep serving. Random faults
+ * rarely hit that moment.
  */
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import { silenceMsOf } from '../../../runtime/node/networking.ts';

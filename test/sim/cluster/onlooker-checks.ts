@@ -1,4 +1,4 @@
-/** What lists and watches promise, held against what was written. */
+/** Checks the results of listings and watches against the writes. */
 import type { WatchEvent } from '../../../kv/index.ts';
 import { findUnexplained } from '../../kit/linearize.ts';
 import { Violation } from '../invariants.ts';
@@ -6,11 +6,11 @@ import { Violation } from '../invariants.ts';
 export interface Step {
   readonly key: string;
   readonly kind: 'set' | 'delete' | 'get' | 'list';
-  /** Also the value of a set. */
+  /** The logical time of the call. A `set` also writes this number as its value. */
   readonly calledAt: number;
-  /** Infinity: it may take effect at any time, or never. */
+  /** Infinity if the outcome is unknown. The call may then take effect at any time, or never. */
   answeredAt: number;
-  /** When the call was over, also in vain. */
+  /** The logical time at which the call ended, whether or not it succeeded. */
   endedAt: number;
   isRefused?: boolean;
   wasThere?: boolean;
@@ -27,12 +27,12 @@ export interface Watch {
 const isWrite = ({ kind }: Step): boolean => kind === 'set' || kind === 'delete';
 const isAnswered = ({ answeredAt }: Step): boolean => answeredAt !== Infinity;
 
-/** While nobody writes a key a list is as good as a read, whatever was left half done. */
+/** Checks that a listing is as consistent as a read if no write of the key overlaps it, even after abandoned writes. */
 export function assertListed(key: string, steps: readonly Step[]): void {
   const writes = steps.filter(isWrite);
   const isCalm = (list: Step): boolean => writes.every((w) => w.endedAt < list.calledAt || list.endedAt < w.calledAt);
   const history = steps.filter((step) => isWrite(step) || (step.kind === 'list' ? isCalm(step) : isAnswered(step)));
-  // an acknowledged set outbids all that were given up before it: the search need not keep them open
+  // An acknowledged `set` supersedes all earlier abandoned writes, so the search can start over there.
   const spans: Step[][] = [[]];
   for (const step of history) {
     if (step.kind === 'set' && isAnswered(step)) spans.push([]);
@@ -41,7 +41,7 @@ export function assertListed(key: string, steps: readonly Step[]): void {
   for (const span of spans) {
     const wrong = findUnexplained<number | null, Step>(span, { initial: null, apply, keyOf: String });
     if (wrong !== null)
-      throw new Violation(`nothing that was done to ${key} explains ${JSON.stringify(wrong.operation)}`);
+      throw new Violation(`the history of ${key} is not linearizable at ${JSON.stringify(wrong.operation)}`);
   }
 }
 
@@ -61,7 +61,10 @@ export function isUpToDate(watch: Watch, steps: readonly Step[]): boolean {
   });
 }
 
-/** Only what was written, in its order; and between two acknowledged values all others, or a gap. */
+/**
+ * Checks that a watch reports only values that were written, in order. Between two acknowledged values, it must report
+ * every acknowledged change or a gap.
+ */
 export function assertTold(watch: Watch, key: string, steps: readonly Step[]): void {
   const wrong = (what: string): Violation => new Violation(`${watch.name}: ${key} ${what}`);
   const changes = steps.filter((step) => isWrite(step) && isAnswered(step) && step.wasThere !== false);
@@ -71,14 +74,14 @@ export function assertTold(watch: Watch, key: string, steps: readonly Step[]): v
     since.add(event.kind);
     if (event.kind !== 'value') continue;
     const set = steps.find(({ kind, calledAt }) => kind === 'set' && calledAt === event.value[0]);
-    if (set === undefined) throw wrong(`never was ${event.value[0]}`);
-    if (event.token <= token) throw wrong(`went back to ${set.calledAt}`);
+    if (set === undefined) throw wrong(`was reported with the value ${event.value[0]}, which was never written`);
+    if (event.token <= token) throw wrong(`was reported out of order at the value ${set.calledAt}`);
     token = event.token;
     if (!isAnswered(set)) continue;
     const between = changes.filter(({ calledAt }) => before < calledAt && calledAt < set.calledAt);
     const hidden = between.find(({ kind }) => kind === 'set' || !since.has('erased'));
     if (hidden !== undefined && !since.has('gap'))
-      throw wrong(`had a ${hidden.kind} ${hidden.calledAt}, which is hidden`);
+      throw wrong(`had a ${hidden.kind} (call ${hidden.calledAt}) that was reported neither as a change nor as a gap`);
     before = set.calledAt;
     since.clear();
   }

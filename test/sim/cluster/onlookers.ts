@@ -1,6 +1,6 @@
 /**
- * Registers that are set and deleted, by one node after the other, while every node lists and watches them. What these
- * are told is judged in `onlooker-checks.ts`.
+ * Sets and deletes registers from one node at a time, while every node lists and watches them. The results are checked
+ * in `list-watch-checks.ts`.
  */
 import type { Life } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
@@ -8,19 +8,19 @@ import { assertListed, assertTold, isUpToDate, type Step, type Watch } from './o
 import type { Site, World } from './world.ts';
 
 const prefix = 'seen ';
-/** With the longest pause between two writes: some are always busy, others are forgotten meanwhile. */
+/** Each key has its own maximum pause between writes. Some keys are always busy, and others are purged in between. */
 const KEYS = [20, 150, 600, 3000].map((pauseMs, i) => ({ key: `${prefix}${i}`, pauseMs }));
-/** Is put once, in a fast round. */
+/** A key that is put once, in a fast round, and never deleted. */
 const LASTING = `${prefix}always`;
 const LIST_PAUSE_MS = 60;
 const PATIENCE_MS = 30_000;
 
 export class Onlookers {
-  readonly counts = { lists: 0, told: 0, gaps: 0 };
+  readonly counts = { lists: 0, watchEvents: 0, gaps: 0 };
   readonly #world: World;
   readonly #steps: Step[] = [];
   readonly #watches: Map<Watch, Life> = new Map();
-  /** What follows each call that is under way. */
+  /** The continuation of each call that is in flight. */
   readonly #open: Map<() => void, Life> = new Map();
   #stamp = 0;
   #lastsSince = Infinity;
@@ -50,19 +50,20 @@ export class Onlookers {
     for (const { key } of KEYS) this.#run((site) => this.#step(site, key, 'get', Infinity));
   }
 
-  /** After `readEverything`: the watches that go on come to tell the same. */
+  /** Checks that the running watches catch up with the final reads. It runs after `readEverything`. */
   async finish(): Promise<void> {
     const isBehind = (watch: Watch): boolean => !watch.hasEnded && !isUpToDate(watch, this.#steps);
     const going = (): Watch[] => [...this.#watches].flatMap(([watch, life]) => (life.isOver ? [] : [watch]));
     await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => !going().some(isBehind));
     const told = going().map((watch) => ({ ...watch, events: [...watch.events] }));
     if (told.some(isBehind)) {
-      // a write whose outcome is unknown may have taken effect after the reads; what these ones stir up does not count
+      // A write with an unknown outcome may have taken effect after the reads, so read again. Events that these new
+      // reads cause do not count, because the events were copied above.
       this.readEverything();
       await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => this.openCount === 0);
     }
     const behind = told.find(isBehind);
-    if (behind !== undefined) throw new Violation(`${behind.name} stays behind`);
+    if (behind !== undefined) throw new Violation(`${behind.name} has not caught up with the final values`);
     for (const { key } of KEYS) {
       const steps = this.#steps.filter((step) => step.key === key && !step.isRefused);
       assertListed(key, steps);
@@ -77,7 +78,7 @@ export class Onlookers {
     });
   }
 
-  /** On any machine. */
+  /** Runs the call on a random machine. */
   #run(call: (site: Site) => Promise<void>, then?: () => void): void {
     const site = this.#world.random.pick(this.#world.sites);
     const { life, quorate } = site;
@@ -91,7 +92,7 @@ export class Onlookers {
 
   #use(site: Site, key: string): Promise<void> {
     const { random, parameters } = this.#world;
-    // some give up half way
+    // Some calls time out halfway.
     const timeoutMs = random.chance(0.3) ? random.between(1, 1 + 4 * parameters.latencyMs[1]) : 500;
     return this.#step(site, key, random.pick(['set', 'set', 'set', 'delete', 'delete', 'get'] as const), timeoutMs);
   }
@@ -99,7 +100,7 @@ export class Onlookers {
   async #step({ place }: Site, key: string, kind: 'set' | 'delete' | 'get', timeoutMs: number): Promise<void> {
     const { kv } = this.#world.system;
     const step: Step = { key, kind, calledAt: ++this.#stamp, answeredAt: Infinity, endedAt: Infinity };
-    // that of a program that has ended
+    // An earlier call on this key is still open only if its node has crashed or stopped, so it ends here.
     for (const lost of this.#steps) if (lost.key === key) lost.endedAt = Math.min(lost.endedAt, step.calledAt);
     this.#steps.push(step);
     this.#world.note(place, `${kind} ${step.calledAt}`, key);
@@ -121,7 +122,8 @@ export class Onlookers {
     const calledAt = ++this.#stamp;
     const list = await this.#world.system.PaxosKV.keys({ prefix, strict: true });
     if (!list.ok) return;
-    if (this.#lastsSince < calledAt && !list.value.includes(LASTING)) throw new Error(`a list without ${LASTING}`);
+    if (this.#lastsSince < calledAt && !list.value.includes(LASTING))
+      throw new Error(`a listing lacks the key '${LASTING}'`);
     this.counts.lists += 1;
     this.#world.note(place, `list ${calledAt}`, list.value.join(', '));
     const endedAt = ++this.#stamp;
@@ -136,16 +138,16 @@ export class Onlookers {
       });
   }
 
-  /** Of one key, or of all. */
+  /** Watches one key, or all keys if the key is null. */
   async #watch(life: Life, one: string | null): Promise<void> {
     const keys = one === null ? KEYS.map(({ key }) => key) : [one];
-    const name = `the watch of ${one ?? 'all'} on ${life.machine.name}`;
+    const name = `the watch of ${one ?? 'all keys'} on ${life.machine.name}`;
     const watch: Watch = { name, keys, events: [], hasEnded: false };
     this.#watches.set(watch, life);
     try {
       for await (const event of this.#world.system.PaxosKV.watch<number[]>(one ?? { prefix })) {
         watch.events.push(event);
-        this.counts[event.kind === 'gap' ? 'gaps' : 'told'] += 1;
+        this.counts[event.kind === 'gap' ? 'gaps' : 'watchEvents'] += 1;
         this.#world.note(life.machine.place, name, JSON.stringify(event));
       }
     } catch (error) {
@@ -155,6 +157,7 @@ export class Onlookers {
   }
 
   #fail(life: Life, error: unknown): void {
-    if (!life.isOver) this.#world.fail(new Violation(`an onlooker on ${life.machine.name} got ${String(error)}`));
+    if (!life.isOver)
+      this.#world.fail(new Violation(`a write, listing or watch on ${life.machine.name} failed: ${String(error)}`));
   }
 }

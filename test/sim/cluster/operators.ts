@@ -1,6 +1,4 @@
-/**
- * What operators ask of a running cluster: to resize it, to replace a member, and to reset it after too many losses.
- */
+/** Simulates operators, who resize the cluster, replace members, and force a reset after too many losses. */
 import { Violation } from '../invariants.ts';
 import type { HardStates } from './hard-states.ts';
 import type { PlannedFault } from './plan.ts';
@@ -57,7 +55,7 @@ export class Operators {
     );
   }
 
-  /** Continues with the running nodes that have the newest data. The caller knows that the old quorum is gone. */
+  /** Forces a reset to the running nodes that have the newest data. The caller knows that the old quorum is gone. */
   forceReset(): void {
     const hardStates = this.#hardStates;
     const config = hardStates.newest;
@@ -68,7 +66,7 @@ export class Operators {
     const at = usable.find((site) => hardStates.of(site)?.config?.epoch === config?.epoch);
     if (config === null || at === undefined) return;
     const members = usable.slice(0, 1 + this.#world.random.below(config.size)).map(({ name }) => name);
-    // It is refused while a crashed member with data still seems connected. The caller tries again.
+    // A reset is refused while a crashed member with data still seems connected. The caller tries again.
     const force = (): Promise<void> =>
       this.#world.system.Cluster.forceReset({ cluster: config.cluster, members }).catch((error: unknown) =>
         this.#world.note(at.place, 'refuses', String(error)),
@@ -77,7 +75,7 @@ export class Operators {
     void this.#request(at, `force a reset to ${members.join()}`, force).then(() => (this.isForcing = false));
   }
 
-  /** Resolves when the request has ended, in whatever way. */
+  /** Resolves when the request has ended, whether or not it succeeded. */
   #request(site: Site, what: string, ask: () => Promise<void>): Promise<void> {
     const { quorate, life, place } = site;
     if (quorate === null || life === null || life.isFrozen || site.isStopping) return Promise.resolve();
@@ -92,7 +90,7 @@ export class Operators {
         this.#world.note(place, 'answers', `${what}: ${error?.code ?? 'done'}`);
         if (error === undefined) this.counts.granted += 1;
         else if (!site.isStopping && !REFUSALS.includes(error.code ?? ''))
-          this.#world.fail(new Violation(`${what}, asked of ${site.name}, failed: ${String(error)}`));
+          this.#world.fail(new Violation(`the request to ${what} failed on ${site.name}: ${String(error)}`));
       };
       quorate.node.run(ask).then(() => onAnswer(), onAnswer);
     });

@@ -1,4 +1,4 @@
-/** What a run is like: chosen by its scenario and drawn from its seed. */
+/** The parameters of a cluster simulation. The scenario defines their ranges, and the seed determines their values. */
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { PostgresParameters } from '../postgres/database.ts';
 import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
@@ -7,36 +7,36 @@ import type { Plot } from './plan.ts';
 
 export interface Parameters {
   readonly machines: number;
-  /** At the bootstrap. */
+  /** The cluster size at the bootstrap. */
   readonly clusterSize: number;
   readonly sizeVaries: boolean;
   readonly replaceAfterMs: number;
   /** Machines are started within this time. */
   readonly startsMs: number;
-  /** Faults begin with the first start, not only when the cluster has settled. */
+  /** Whether faults begin when the first node starts, instead of after the cluster has settled. */
   readonly faultsFromStart: boolean;
-  /** Operations and faults are planned within this time; then everything heals. */
+  /** Operations and faults start within this time. Afterward, all faults heal. */
   readonly busyMs: number;
   readonly operations: number;
   readonly keys: number;
   readonly ledgerWrites: number;
-  /** Share of puts among operations, of changes among the others, and of puts that are bound to something. */
+  /** The shares of puts among all operations, of changes among the other operations, and of puts with a lifetime. */
   readonly puts: number;
   readonly changes: number;
   readonly bound: number;
-  /** How many of each. */
+  /** The number of faults of each kind. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
   readonly faultMsMax: number;
-  /** Somebody answers in the name of members all the while. */
+  /** Whether a faulty process forges the replies of members (forger.ts). */
   readonly isForged: boolean;
-  /** Further keys are written, listed and watched all the while. */
+  /** Whether additional keys are written, listed and watched during the run. */
   readonly hasOnlookers: boolean;
   /** Machines lose their data even if the cluster cannot recover from that without a reset. */
   readonly isReckless: boolean;
   readonly latencyMs: readonly [least: number, most: number];
   readonly saveMs: readonly [least: number, most: number];
   readonly netTicktimeMs: number;
-  /** How far the clocks of the machines are off at most. */
+  /** The maximum offset of a machine's system time. */
   readonly skewMs: number;
   readonly storage: 'memory' | 'disk';
   /** Null if the nodes run without locks. */
@@ -47,19 +47,19 @@ export interface Parameters {
   readonly actors: ActorParameters | null;
 }
 
-/** What happens to a cluster, and what operators ask of it (faults.ts). */
+/** The faults and operator requests that faults.ts can inject. */
 export type FaultKind =
   | ('break' | 'partition' | 'nodeSplit' | 'link' | 'slow')
   | ('crash' | 'blackout' | 'membersOut' | 'stop' | 'freeze' | 'sleep' | 'kill' | 'killChild' | 'skew')
   | ('fullDisk' | 'hangDisk' | 'failSyncs' | 'wipe' | 'damage')
   | ('grow' | 'shrink' | 'resize' | 'replace');
 
-/** What a scenario says of its runs; the rest is drawn. A pair is a range. */
+/** The ranges from which a scenario's parameters are drawn. A pair is a range, and a list is a set of choices. */
 export interface Spec {
   /** Runs take several times as long as others. */
   readonly isLong?: true;
   readonly sizes?: readonly number[];
-  /** More machines than votes. */
+  /** The number of machines beyond the cluster size. */
   readonly surplus?: readonly [least: number, most: number];
   readonly faults?: Partial<Record<FaultKind, readonly [least: number, most: number]>>;
   readonly startsMs?: number;
@@ -73,13 +73,13 @@ export interface Spec {
   readonly latencyMs?: readonly (readonly [least: number, most: number])[];
   readonly saveMs?: readonly (readonly [least: number, most: number])[];
   readonly netTicktimeMs?: readonly number[];
-  /** Faults last no longer. */
+  /** The maximum duration of a fault. */
   readonly faultMsMax?: number;
   readonly isForged?: true;
   readonly hasOnlookers?: true;
   readonly isReckless?: true;
   readonly isInMemory?: true;
-  /** The library runs with the limits of in-small.ts. */
+  /** The library runs with the limits of small-limits.ts. */
   readonly isSmall?: true;
   /** Some faults wait for a step of the membership. At random times they would rarely hit one. */
   readonly targetsSteps?: true;
@@ -88,11 +88,11 @@ export interface Spec {
   readonly replaceAfterMs?: readonly number[];
   readonly ledgerWrites?: readonly [least: number, most: number];
   readonly locks?: LockSpec;
-  /** Durable actors are called instead of locks. It needs `locks` for the leases. */
+  /** The number of calls of durable actors, which replace the lock requests. Requires `locks` for the leases. */
   readonly actorCalls?: readonly [least: number, most: number];
-  /** The nodes run in Postgres mode, and one of these shares of their exchanges fails. It needs `isSmall`. */
+  /** Selects Postgres mode, and lists the possible shares of exchanges that fail. Requires `isSmall`. */
   readonly postgresFaults?: readonly number[];
-  /** Nothing else happens than this. */
+  /** Draws a directed sequence of faults and lock requests, which replaces the random ones. */
   readonly plot?: (random: Random, parameters: Parameters) => Plot;
 }
 
@@ -150,7 +150,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
 
 export function describeParameters(p: Parameters): string {
   const kinds = Object.entries(p.faults).filter(([, count]) => count > 0);
-  const faults = [...kinds.map(([kind, count]) => `${count} ${kind}`), ...(p.isForged ? ['forged answers'] : [])].join(
+  const faults = [...kinds.map(([kind, count]) => `${count} ${kind}`), ...(p.isForged ? ['forged replies'] : [])].join(
     ', ',
   );
   return (

@@ -1,6 +1,6 @@
 /**
- * What is going to happen in a run, drawn as a whole before it begins: so that one planned thing can be left out (a
- * knob) and all others stay as they are.
+ * Draws all operations and faults of a run before it begins. Shrinking can then remove one of them without changing the
+ * others.
  */
 import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Knobs } from '../scenario.ts';
@@ -15,9 +15,9 @@ export interface PlannedOperation {
   readonly key: number;
   readonly id: number;
   readonly bind: readonly BindKind[];
-  /** The key that the key is bound to. */
+  /** The other key, if the lifetime is bound to a key. */
   readonly otherKey: number;
-  /** When the process that the key is bound to ends, after the call; null: it goes on till the end. */
+  /** The time after the call at which the owning process exits, or null if it runs until the end. */
   readonly ownerEndsMs: number | null;
   readonly untilMs: number;
   readonly timeoutMs: number;
@@ -33,19 +33,19 @@ export interface PlannedFault {
   readonly kind: FaultKind;
   readonly a: number;
   readonly b: number;
-  /** Bits of machines on one side. */
+  /** A bit mask of the machines on one side of a partition. */
   readonly side: number;
   readonly isOneWay: boolean;
   readonly isTold: boolean;
   readonly forMs: number;
-  /** Between 0 and 1, for whatever else the fault has to decide. */
+  /** A random number between 0 and 1 for any further choice that the fault makes. */
   readonly roll: number;
 }
 
 export interface Plot {
   readonly requests: readonly PlannedRequest[];
   readonly faults: readonly PlannedFault[];
-  /** When everything heals. */
+  /** The time at which all faults heal. */
   readonly busyMs: number;
 }
 
@@ -54,9 +54,9 @@ export interface Plan {
   readonly startsMs: readonly number[];
   readonly operations: readonly PlannedOperation[];
   readonly faults: readonly PlannedFault[];
-  /** For locks and roles. */
+  /** The requests for locks and roles. */
   readonly requests: readonly PlannedRequest[];
-  /** For durable actors. */
+  /** The calls of durable actors. */
   readonly calls: readonly PlannedCall[];
 }
 
@@ -91,7 +91,7 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
   };
 }
 
-/** Every planned thing can be left out. */
+/** Returns one setting for each planned operation, fault, request and call, so that shrinking can remove it. */
 export function knobsOf(plan: Plan): Knobs {
   const knobs: Record<string, number> = {};
   for (const [i] of plan.operations.entries()) knobs[`op${i + 1}`] = 1;

@@ -1,4 +1,6 @@
-/** The users of leaders, singletons, `{ global }` names, `once` and `cron`, and what only they can check. */
+/**
+ * The callers of leaders, singletons, `{ global }` names, `once` and `cron`, and the checks that are specific to them.
+ */
 import type { LeaderInfo } from '../../../kv/index.ts';
 import type { Life } from '../../../kv/tools/testing/life.ts';
 import type { Env } from '../../../runtime/env.ts';
@@ -10,7 +12,7 @@ import type { Hold, Pid, Self, System } from './system.ts';
 
 const IDLE_MS = 400;
 const TICK_MS = 400;
-/** It is longer than the stop time of a lease, so a server that has lost its lock must not be asked politely. */
+/** This exceeds the stop time of a lease, so a server that has lost its lock must be ended without `terminate`. */
 const TERMINATE_MS = 300;
 const POLL_MS = 50;
 const STANDBY = 'standby singleton';
@@ -18,7 +20,9 @@ const STANDBY = 'standby singleton';
 type Server = GenServer<null, Request<'pid', Pid>, never, unknown, string>;
 type ServerClass = Omit<typeof GenServer, 'prototype'> & (new () => Server);
 
-/** The library knows a singleton's class by its name, so all runs share one class and are told apart by their `Env`. */
+/**
+ * The library identifies a singleton's class by its name, so all runs share one class and differ only in their `Env`.
+ */
 const serverClasses = new WeakMap<System, ServerClass>();
 const startListeners = new WeakMap<Env, (self: Self, resource: string) => void>();
 
@@ -77,7 +81,7 @@ export class RoleCallers {
     await Supervisor.startLink({ children: [Paxtor.childSpec(STANDBY, this.#server.childSpec(STANDBY))] }, { self });
   }
 
-  /** What is still missing after the faults have healed and all requests have ended. */
+  /** Lists what is still missing after the faults have healed and all requests have ended. */
   describeMissing(ticksBefore: number): string[] {
     const behind = [...this.#observers].filter(({ life, last }) => !life.isOver && last !== null);
     return [
@@ -136,14 +140,14 @@ export class RoleCallers {
     const run = async (hold: Hold): Promise<number> => {
       const state = { isActive: () => isHolding(hold), isPromiseVoid: () => self.signal.aborted };
       checks.onHeld({ name, resource: `once ${key}`, life, hold, isFenced, ...state });
-      if (isCalm && this.#onceResults.has(key)) this.#fail(`${name} runs once ${key}, which is done`);
+      if (isCalm && this.#onceResults.has(key)) this.#fail(`${name} runs once(${key}) again after it has completed`);
       await sleepOn(life, holdMs);
       hold.signal.throwIfAborted();
       return id;
     };
     const result = await this.#system.once(key, run, wait);
     const first = this.#onceResults.get(key) ?? result;
-    if (first !== result) this.#fail(`once ${key} has returned both ${first} and ${result}`);
+    if (first !== result) this.#fail(`once(${key}) has returned both ${first} and ${result}`);
     this.#onceResults.set(key, first);
   }
 
@@ -167,7 +171,7 @@ export class RoleCallers {
       if (current === null) continue;
       const [{ token }, [id = 0, proclaimed = 0]] = [current, current.value];
       if (token < newest.token || (token === newest.token && (wasVacant || proclaimed < newest.proclaimed)))
-        this.#fail(`an observer of leader ${key} on ${life.machine.name} has gone back to request ${id}`);
+        this.#fail(`an observer of leader ${key} on ${life.machine.name} saw a stale value of request ${id}`);
       newest = { token, proclaimed };
       this.#noteLeader(key, token, id);
     }

@@ -1,7 +1,7 @@
 /**
- * One run: the machines start and bootstrap a cluster, and faults and operations happen as planned. Then everything
- * heals. Every operation must be answered, the cluster must settle, ended keys must be purged, and the nodes must stop
- * without leaving anything behind.
+ * One run of the cluster simulation, which runs the whole library on simulated machines. The nodes bootstrap a cluster,
+ * and faults and operations happen as planned. Then all faults heal. Every operation must end, the cluster must settle,
+ * keys whose lifetime has ended must be purged, and the nodes must stop without leaving processes or timers behind.
  */
 import { decodeValue } from '../../../kv/key.ts';
 import { isLower } from '../../../kv/paxos/ballot.ts';
@@ -23,7 +23,7 @@ import type { Entry, Key, System } from './system.ts';
 import { Workload } from './workload.ts';
 import { World } from './world.ts';
 
-/** Virtual time within which a phase must have come to its end. */
+/** The timeout of each phase, in virtual time. */
 const PHASE_MS = 60_000;
 /** On slow disks, the timeout is this many disk operations instead. */
 const SAVES_MAX = 150;
@@ -115,7 +115,7 @@ class Run {
     await this.#answers();
     await this.#until(
       () => this.#leftBehind().length === 0,
-      () => `not erased and forgotten: ${this.#leftBehind().join(', ')}`,
+      () => `keys that were not erased and purged: ${this.#leftBehind().join(', ')}`,
     );
     workload.finish();
     const until: Await = (describeMissing, timeoutMs) =>
@@ -147,7 +147,7 @@ class Run {
       operators.forceReset();
   }
 
-  /** The nodes that are still running answer every read. */
+  /** Checks that the nodes that are still running answer every read. */
   async #serves(): Promise<void> {
     const { world, workload } = this;
     await this.#until(
@@ -159,7 +159,8 @@ class Run {
     const before = failures();
     workload.readEverything();
     await this.#answers();
-    if (failures() > before) throw new Violation(`one loss has stopped the store:\n${this.checks.describeUnsettled()}`);
+    if (failures() > before)
+      throw new Violation(`the store stopped serving after one machine was lost:\n${this.checks.describeUnsettled()}`);
   }
 
   #settle(after: string): Promise<void> {
@@ -176,8 +177,8 @@ class Run {
           (part) => !part?.openCount,
         ),
       () =>
-        `without an end: ${this.workload.describeOpen()}${(this.locks ?? this.actors)?.describeOpen() ?? ''}, ` +
-        `${this.operators.openCount} requests\n${this.checks.describeUnsettled()}`,
+        `operations did not finish: ${this.workload.describeOpen()}${(this.locks ?? this.actors)?.describeOpen() ?? ''}, ` +
+        `${this.operators.openCount} operator requests\n${this.checks.describeUnsettled()}`,
     );
   }
 
@@ -198,7 +199,9 @@ class Run {
     return false;
   }
 
-  /** Keys of which something is still in a table although they ended, or were erased, or never came to be. */
+  /**
+   * Lists the keys that still have an entry although their lifetime has ended, they were erased, or they never existed.
+   */
   #leftBehind(): readonly string[] {
     const ended = this.workload.ended();
     const newest = new Map<Key, { readonly entry: Entry; readonly name: string }>();
@@ -206,7 +209,8 @@ class Run {
       const acceptor = this.world.tableOf(site);
       for (const [key, entry] of acceptor?.active === true ? acceptor.keys : []) {
         const known = newest.get(key)?.entry;
-        // classic dominates; a member that missed the newest acceptance holds something void
+        // A classic acceptance dominates a fast one. The entry of a member that missed the newest acceptance is
+        // ignored.
         const isNewer =
           known === undefined || (known.fast === entry.fast ? isLower(known.acceptedAt, entry.acceptedAt) : known.fast);
         if (isNewer) newest.set(key, { entry, name: site.name });
@@ -215,7 +219,9 @@ class Run {
     return [...newest].flatMap(([key, { entry, name }]) => {
       const creator = entry.cell?.live === true ? ((decodeValue(entry.cell.value) as number[])[0] as number) : null;
       if (creator !== null && !ended.has(creator)) return [];
-      return [`${key.slice(-2)}: ${creator === null ? 'a trace' : `the value of ${creator}`} on ${name}`];
+      return [
+        `${key.slice(-2)}: ${creator === null ? 'an entry without a value' : `the value of ${creator}`} on ${name}`,
+      ];
     });
   }
 

@@ -1,4 +1,4 @@
-/** The simulations of whole clusters, by what happens to them. */
+/** The scenarios of the cluster simulation. */
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { IN_SMALL } from './in-small.ts';
@@ -11,7 +11,7 @@ import { loadSystem, type System } from './system.ts';
 
 const loaded: Map<string, Promise<System>> = new Map();
 
-/** The compiled library, or a copy with a control's rule switched off, or with small limits. Loaded once. */
+/** Loads the library with an optional negative control and optional small limits, and caches the result. */
 export function loadFor(off: string | undefined, isSmall = false): Promise<System> {
   const name = `${off ?? ''} ${isSmall}`;
   let system = loaded.get(name);
@@ -134,7 +134,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       partition: [0, 1],
     },
   }),
-  scenario('full-disks', 'disks fill up and syncs fail, while nodes crash and votes change hands', {
+  scenario('full-disks', 'disks fill up and syncs fail, while nodes crash and members are replaced', {
     ...UNDER_LOAD,
     surplus: [0, 1],
     faults: { fullDisk: [1, 6], failSyncs: [0, 12], crash: [0, 3], blackout: [0, 2], replace: [0, 2], break: [0, 2] },
@@ -193,7 +193,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       slow: [0, 3],
     },
   }),
-  scenario('one-loss', 'one machine is lost while votes change hands, and the store keeps serving', {
+  scenario('one-loss', 'one machine is lost during a membership change, and the store keeps serving', {
     isLong: true,
     staysAvailable: true,
     sizes: [3],
@@ -293,7 +293,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     locks: { requests: [0, 0], leasesMs: [500, 2000, 5000] },
     plot: drawTakeover,
   }),
-  scenario('locks/role-takeovers', 'the same for leaders, singletons, { global } names, cron and once', {
+  scenario('locks/role-takeovers', 'takeovers of leaders, singletons, { global } names, cron and once', {
     ...ONLY_LOCKS,
     isLong: true,
     sizes: [VOTERS],
@@ -306,12 +306,12 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     ...FAULTY_LOCKS,
     locks: { requests: [10, 50] },
   }),
-  scenario('locks/roles', 'the same faults with leaders, singletons, { global } names, cron and once', {
+  scenario('locks/roles', 'leaders, singletons, { global } names, cron and once under all kinds of faults', {
     ...FAULTY_LOCKS,
     sizes: [3],
     locks: { requests: [20, 50], leasesMs: [500, 1000, 2000], hasRoles: true },
   }),
-  scenario('locks/roles-backend', 'the same roles on unreliable registers, or without any fault', {
+  scenario('locks/roles-backend', 'leaders, singletons, { global } names, cron and once on unreliable registers', {
     ...ONLY_LOCKS,
     isLong: true,
     isSmall: true,
@@ -325,7 +325,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     ...ON_POSTGRES,
     locks: { requests: [20, 60] },
   }),
-  scenario('locks/postgres-roles', 'the same with leaders, singletons, { global } names, cron and once', {
+  scenario('locks/postgres-roles', 'leaders, singletons, { global } names, cron and once in Postgres mode', {
     ...ON_POSTGRES,
     locks: { requests: [20, 50], leasesMs: [500, 1000, 2000], hasRoles: true },
   }),

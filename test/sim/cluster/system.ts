@@ -1,8 +1,7 @@
 /**
- * The program that is simulated: the compiled library as it is, or a copy in which something is replaced. Everything
- * that the simulation uses of it is taken from there, since a copy has classes and tables of its own.
- *
- * A negative control is a list of text replacements in the compiled modules (../replace.ts).
+ * Loads the library under simulation: either the compiled modules, or a copy in which some text is replaced
+ * (../replace.ts). The simulation must take every value that it uses from the result, because a copy has its own
+ * classes and module state.
  */
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -59,7 +58,7 @@ export type System = Pick<
   Pick<typeof ExitModule, 'Exit'>;
 
 export interface ModuleReplacement {
-  /** Path of the compiled module below `dist/`, as in `kv/paxos/acceptor`. */
+  /** The path of the compiled module below `dist/`, such as `kv/paxos/acceptor`. */
   readonly module: string;
   readonly from: string;
   readonly to: string;
@@ -91,9 +90,10 @@ export async function loadSystem(replacements: readonly ModuleReplacement[] = []
     for (const part of PARTS) cpSync(join(COMPILED, part), join(folder, part), { recursive: true, filter: isRun });
     symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
     writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
-    // several copies are meant here: nobody has to be warned
+    // Loading several copies is intended here, so the warning about them is disabled.
     writeFileSync(join(folder, 'runtime', 'copies.js'), "export const describeCopies = () => '';");
-    // on Node 20 each AsyncLocalStorage that was ever used makes every promise dearer: all copies have one
+    // All copies share one AsyncLocalStorage, because on Node.js 20 each one that was ever used slows down every
+    // promise.
     writeFileSync(join(folder, CONTEXT), `export * from ${JSON.stringify(pathToFileURL(join(COMPILED, CONTEXT)))};`);
     for (const { module, from, to } of replacements) replaceOnce(join(folder, `${module}.js`), from, to);
     return await importFrom(folder);

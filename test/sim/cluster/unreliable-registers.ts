@@ -16,13 +16,13 @@ import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { World } from './world.ts';
 
-/** What the registers of all nodes in a run share. */
+/** The state that the registers of all nodes in a run share. */
 export class BackendState {
   isHealed = false;
   readonly leases: Map<string, { readonly owner: Life; isExpired: boolean }> = new Map();
   /** When each node's last write of a lease took effect, at the latest. */
   readonly renewedMs: WeakMap<Life, number> = new WeakMap();
-  /** Gets the node whose newest lease has just been deleted. */
+  /** Called with the node whose newest lease has just been deleted. */
   onExpired: (owner: Life) => void = () => undefined;
 }
 

@@ -1,7 +1,6 @@
 /**
- * Clients: processes on the nodes that put and get, and the processes that keys are bound to. Every answer goes into
- * the history of its key; what the end of a lifetime may erase, and from when on, is written down as it becomes
- * possible.
+ * The clients of the cluster simulation, and the processes that own ephemeral keys. Every result goes into the history
+ * of its key. An erase enters the history as soon as the end of a lifetime makes it possible.
  */
 import { Violation } from '../invariants.ts';
 import { History } from '../history.ts';
@@ -11,13 +10,13 @@ import type { Life } from '../../../kv/tools/testing/life.ts';
 import type { Pid, Quorate } from './system.ts';
 import type { Site, World } from './world.ts';
 
-/** A put whose key goes when something ends. */
+/** A put with a lifetime. */
 interface Binding {
   readonly id: number;
   readonly key: string;
   readonly place: number;
   readonly life: Life;
-  /** The process it is bound to ended, or its node: no more than a quorum of observers is needed now. */
+  /** Whether the owning process has exited, or its node has ended. */
   hasEnded: boolean;
   readonly isToNode: boolean;
   readonly isToPid: boolean;
@@ -61,7 +60,7 @@ export class Workload {
     });
   }
 
-  /** Operations that are still to come or to be answered. */
+  /** The number of operations that are scheduled or in flight. */
   get openCount(): number {
     return this.#planned + this.#open.size;
   }
@@ -72,7 +71,7 @@ export class Workload {
       .join(', ');
   }
 
-  /** A get of every key on every machine that runs. */
+  /** Reads every key on every running node. */
   readEverything(): void {
     for (const site of this.#world.sites) {
       for (let key = 0; key < this.#world.parameters.keys; key++) {
@@ -83,7 +82,7 @@ export class Workload {
     }
   }
 
-  /** The processes that keys are bound to end. */
+  /** Kills all processes that own keys. */
   endOwners(): void {
     for (const owner of this.#owners) {
       if (owner.life.isOver) continue;
@@ -92,7 +91,7 @@ export class Workload {
     for (const binding of this.#bindings) if (binding.isToPid) this.#onOwnerEnded(binding);
   }
 
-  /** The ids of values that must be gone by now, since what they are bound to has ended for good. */
+  /** Returns the ids of the values that must be erased, because their lifetime has ended permanently. */
   ended(): ReadonlySet<number> {
     const isOver = (binding: Binding): boolean =>
       binding.hasEnded ||
@@ -100,7 +99,7 @@ export class Workload {
     return new Set(this.#bindings.filter(isOver).map(({ id }) => id));
   }
 
-  /** A program ended: what it was asked has no answer, and what lived there has ended. */
+  /** Handles the crash or stop of a node. Its calls never get a result, and the lifetimes that are bound to it end. */
   onLifeOver(site: Site, life: Life): void {
     for (const called of [...this.#open]) {
       if (called.life !== life) continue;
@@ -113,7 +112,7 @@ export class Workload {
     }
   }
 
-  /** A node lost another one, or could not reach it. */
+  /** Records that a node has lost its connection to another node, or could not connect to it. */
   onLost(site: Site, other: string): void {
     const place = this.#world.sites.findIndex(({ name }) => name === other);
     for (const binding of this.#bindings) {
@@ -125,13 +124,16 @@ export class Workload {
     for (const binding of this.#bindings) if (binding.until !== null) this.#awaitUntil(binding, site);
   }
 
-  /** The cluster restarts empty. */
+  /** Records that the cluster restarts empty. */
   onDataLost(): void {
     for (let key = 0; key < this.#world.parameters.keys; key++)
       this.#history.answer(this.#history.call(`${this.#keyPrefix}${key}`, -1, 'lost'), null);
   }
 
-  /** The earlier keys may have any of their earlier values from now on, so later answers about them are not judged. */
+  /**
+   * After a forced reset, the earlier keys may have any of their earlier values, so later results for them are not
+   * checked.
+   */
   onForced(): void {
     this.finish();
     this.#history = new History();
@@ -147,7 +149,7 @@ export class Workload {
     const { life, quorate } = site;
     if (life === null || quorate === null || life.isFrozen) return;
     const key = `${this.#keyPrefix}${planned.key}`;
-    // every other key is write-once: what would change it reads it
+    // Keys with an odd number are write-once, so a planned change of such a key becomes a read.
     const isRegister = planned.key % 2 === 0;
     const { id } = planned;
     const kind = isRegister || planned.kind === 'put' ? planned.kind : 'get';
@@ -211,7 +213,8 @@ export class Workload {
       `error ${operation.id}`,
       `${error.code ?? String(error)} ${error.outcome ?? ''}`,
     );
-    if (error.code === 'write_once') return this.#world.fail(new Violation(`a register was refused: ${String(error)}`));
+    if (error.code === 'write_once')
+      return this.#world.fail(new Violation(`a change of a register was refused as write-once: ${String(error)}`));
     this.#onFailure(called, error.outcome, error);
   }
 
@@ -248,7 +251,7 @@ export class Workload {
       isErasable: false,
     };
     this.#bindings.push(binding);
-    // which incarnation of the other key it will be, and when that one goes, is not known here
+    // The workload does not track the incarnations of the other key, so it allows an erase from now on.
     if (is('key')) this.#allObserve(binding);
     if (is('until')) for (const other of this.#world.sites) this.#awaitUntil(binding, other);
     return {
@@ -288,7 +291,10 @@ export class Workload {
     this.#history.call(binding.key, -binding.id, 'erase', binding.id);
   }
 
-  /** Clocks show whole milliseconds: what they show at the end of one may be seen at its beginning. */
+  /**
+   * Records an observation when the expiry time has passed on this machine. It does so 1 ms early, because clocks show
+   * whole milliseconds.
+   */
   #awaitUntil(binding: Binding, site: Site): void {
     const { until } = binding;
     if (until === null || binding.observers.has(site.place)) return;

@@ -1,6 +1,6 @@
 /**
- * The cluster of a run: machines as the seed has drawn them. What happens to them is planned in `faults.ts`, what is
- * asked of them in `workload.ts`, and what must hold is in `checks.ts`.
+ * The machines of a cluster simulation, with the clocks that the seed has drawn. `faults.ts` injects faults into them,
+ * `workload.ts` runs operations on them, and `checks.ts` checks their invariants.
  */
 import type { Registers } from '../../../kv/backends/registers.ts';
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
@@ -16,7 +16,7 @@ import { BackendState, UnreliableRegisters } from './unreliable-registers.ts';
 
 export type { Site } from '../../../kv/tools/testing/world.ts';
 
-/** How wrong the rate of a clock is at most. */
+/** The maximum relative error of a clock's rate. */
 const CLOCK_ERROR = 0.01;
 
 export class World extends SimulatedWorld {
@@ -46,7 +46,7 @@ export class World extends SimulatedWorld {
     const options = { clusterSize, netTicktimeMs, storage, replaceAfterMs, bootstrap } as const;
     if (locks === null) return { ...options, locks: false };
     const life = site.life as Life;
-    // in-small.ts makes the library call this function.
+    // small-limits.ts makes the library call this function.
     const wrapRegisters = (inner: Registers): Registers => new UnreliableRegisters(inner, this, life, locks);
     if (locks.backendFaults > 0) Object.assign(life.env, { wrapRegisters });
     const leaseMs = locks.leasesMs[site.place] as number;
@@ -56,7 +56,7 @@ export class World extends SimulatedWorld {
     return { ...unset, postgres: 'postgres://simulated', netTicktimeMs, leaseMs };
   }
 
-  /** The one that the scenario is about. */
+  /** The bucket that the scenario tests. */
   get bucket(): string {
     return this.parameters.locks === null ? this.system.DEFAULT_BUCKET : this.system.LOCK_BUCKET;
   }
@@ -74,7 +74,7 @@ export class World extends SimulatedWorld {
     return this.storageOf(site)?.tables.get(bucket)?.acceptor;
   }
 
-  /** What the clock of a machine shows, before it is cut to whole milliseconds. */
+  /** The system time of a machine, before it is truncated to whole milliseconds. */
   systemTimeOf(site: Site): number {
     return this.clockwork.epochMs + this.nowMs * site.rate + site.skewMs;
   }

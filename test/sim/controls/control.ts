@@ -1,17 +1,17 @@
 /**
- * Negative controls: one rule of the protocol switched off each (PROTOCOL.md). A control names how it is caught: by
- * random runs of a scenario within a number of seeds, by a script of steps (directed/), or by both.
+ * A negative control disables one rule of PROTOCOL.md, to show that the tests detect its absence. Every control must be
+ * caught by the seeds of a scenario, by a script in ../directed, or by both.
  */
 import type { Replacement } from '../cores.ts';
 
 export interface Control {
   readonly name: string;
-  /** The rule, as it is when it is on. */
+  /** The rule that the control disables. */
   readonly rule: string;
-  /** Whose seeds, from 1 on, find it, and how many are allowed. */
+  /** The scenario that finds a violation, and the maximum number of seeds that it may need, starting at seed 1. */
   readonly seeds?: { readonly scenario: string; readonly most: number };
   readonly replacements: readonly Replacement[];
-  /** Rules of the shell around the cores that are switched off. */
+  /** The disabled rules that the simulator implements itself, outside the protocol cores. */
   readonly shell?: readonly ShellRule[];
 }
 
@@ -20,11 +20,11 @@ export type ShellRule =
   | 'seal'
   /** A member that has lost its tables is not complete. */
   | 'lost-tables'
-  /** It does no state transfer in the epoch of the loss. */
+  /** A member does no state transfer in the epoch in which it lost its tables. */
   | 'lost-epoch'
   /** A key that has changed since the pre-copy is copied again. */
   | 'changed-keys'
-  /** The pre-copied entry of such a key is deleted first. */
+  /** The pre-copied entry of a changed key is deleted before the key is copied again. */
   | 'replace-keys'
   /** The `restart` step needs every member to have lost its state. */
   | 'restart-by-all'

@@ -1,15 +1,15 @@
-/** Rules of epochs, state transfer, configurations and restarts, switched off one by one. */
+/** Negative controls for the rules about epochs, state transfer, configurations and restarts. */
 import { one } from './control.ts';
 import type { Control } from './control.ts';
 
-/** The place that the acceptor had in the epoch of the request, as far as it knows. */
+/** An expression for the acceptor's index in the configuration of the request's epoch, or -1 if it is unknown. */
 const PLACE_THEN =
   '(m.epoch === acceptor.epoch ? acceptor.place : (acceptor.config?.prev?.members.findIndex((x) => x.name === acceptor.me.name) ?? -1))';
 
 export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'inherited-unpromised',
-    rule: 'an Accept promises its next ballot also where a merge has brought its cell',
+    rule: 'an Accept promises its next ballot even if the member has inherited its cell',
     replacements: one('acceptor', 'entry.promised = maxBallot(entry.promised, promised);', ''),
   },
   {
@@ -41,7 +41,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   },
   {
     name: 'round-leads-ballot',
-    rule: 'the epoch leads the ballot',
+    rule: 'ballots are ordered by epoch first',
     replacements: [
       {
         module: 'ballot',
@@ -52,7 +52,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   },
   {
     name: 'floor-by-round',
-    rule: 'a retry compares its offer with the whole floor, because a reset raises only the epoch',
+    rule: 'a retry compares its offer with the whole low-water mark, because a reset raises only the epoch',
     seeds: { scenario: 'amnesia/c2p4k2.all', most: 300 },
     replacements: one(
       'decide',
@@ -67,17 +67,17 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   },
   {
     name: 'round-below-floor',
-    rule: 'a Prepare of a later epoch for an unknown key needs the round of the floor',
+    rule: 'a Prepare of a later epoch for an unknown key needs the round of the low-water mark',
     replacements: one('acceptor', 'm.ballot.round < acceptor.floor.round', 'isLower(m.ballot, acceptor.floor)'),
   },
   {
     name: 'round-below-floor-before',
-    rule: 'a Prepare of a later epoch needs the round of the floor that the entry was created with',
+    rule: 'a Prepare of a later epoch needs the round of the low-water mark that the entry was created with',
     replacements: one('acceptor', 'Math.max(floorBefore.round,', 'Math.max(0,'),
   },
   {
     name: 'floor-round-decreases',
-    rule: 'a floor keeps its round when it moves to a later epoch',
+    rule: 'a low-water mark keeps its round when it moves to a later epoch',
     replacements: one('ballot', 'higher.round >= lower.round', 'true'),
   },
   {
@@ -124,7 +124,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   },
   {
     name: 'fast-during-transfer',
-    rule: 'a member takes no fast cell during its state transfer',
+    rule: 'a member accepts no fast value during its state transfer',
     replacements: [
       ...one('acceptor', 'acceptor.isComplete ? m.fast : null', 'm.fast'),
       ...one('acceptor', ' && acceptor.isComplete', ''),
@@ -143,18 +143,18 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   },
   {
     name: 'merge-overwrites',
-    rule: 'a merge keeps a newer acceptance of the member itself',
+    rule: "a state transfer keeps the member's own acceptance if it is newer",
     seeds: { scenario: 'transfers', most: 100 },
     replacements: one('transfer', '!isNewest(own, chosen)', 'true'),
   },
   {
     name: 'floor-not-transferred',
-    rule: 'a state transfer passes on the highest floor of its sources',
+    rule: 'a state transfer passes on the highest low-water mark of its sources',
     replacements: one('transfer', 'maxFloor(acceptor.floor, state.floor)', 'acceptor.floor'),
   },
   {
     name: 'unlisted-keys-skipped',
-    rule: 'a merge passes the floor on to own keys that all sources have purged',
+    rule: 'a state transfer passes the low-water mark on to local keys that all sources have purged',
     replacements: one('transfer', 'of ownKeys)', 'of [])'),
   },
   {
@@ -166,14 +166,14 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   },
   {
     name: 'pre-copy-merged',
-    rule: 'such a key is replaced instead of merged, because it may have been purged',
+    rule: 'a key that has changed since the pre-copy is replaced, because it may have been purged',
     seeds: { scenario: 'transfers', most: 300 },
     shell: ['replace-keys'],
     replacements: [],
   },
   {
     name: 'inherited-counts',
-    rule: 'reads count acceptances of the present epoch only',
+    rule: 'reads count only acceptances of the current epoch',
     replacements: one(
       'quorum',
       'if (reply.acceptedEpoch === config.epoch && chosen.acceptedAt.epoch === config.epoch)',

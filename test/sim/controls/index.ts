@@ -1,4 +1,4 @@
-/** All negative controls, by name. */
+/** The list of negative controls for the protocol cores. */
 import { EPOCH_CONTROLS } from './epochs.ts';
 import { ROUND_CONTROLS } from './rounds.ts';
 import type { Control } from './control.ts';

@@ -1,7 +1,4 @@
-/**
- * Rules of rounds, reads, retries, erasing and forgetting, switched off one by one: what holds within one
- * configuration.
- */
+/** Negative controls for the rules within one configuration: rounds, reads, retries, erasing and purging. */
 import { one } from './control.ts';
 import type { Control } from './control.ts';
 
@@ -18,13 +15,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'unanimous-ignored',
-    rule: 'choice honours a unanimous fast value',
+    rule: 'a proposer adopts a fast value that all replies report',
     seeds: { scenario: 'one-configuration', most: 100 },
     replacements: one('quorum', 'return unanimous ?', 'return false ?'),
   },
   {
     name: 'highest-dominates',
-    rule: 'classic dominates fast, whatever the ballots',
+    rule: 'a classic acceptance dominates a fast one, regardless of their ballots',
     seeds: { scenario: 'one-configuration', most: 300 },
     replacements: [
       {
@@ -57,13 +54,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'read-without-write-back',
-    rule: 'a read writes back what is not known chosen',
+    rule: 'a read writes back a value that is not known to be chosen',
     seeds: { scenario: 'one-configuration', most: 300 },
     replacements: one('read', 'return knownChosen(chosen, replies, config) ?', 'return true ?'),
   },
   {
     name: 'fast-known-by-quorum',
-    rule: 'a fast value is known chosen by all members, not by a quorum',
+    rule: 'a fast value is known to be chosen only when all members report it',
     seeds: { scenario: 'one-configuration', most: 300 },
     replacements: one(
       'quorum',
@@ -73,13 +70,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'retry-forgets-its-ballots',
-    rule: 'a retry recognises its ballots in the history',
+    rule: 'a retry recognizes its own ballots in the history',
     seeds: { scenario: 'one-configuration', most: 100 },
     replacements: one('decide', 'historyOf(cell).findIndex((h) => isMine(h, operation))', '-1'),
   },
   {
     name: 'retry-sees-newest-only',
-    rule: 'a retry recognises its ballots below later changes too',
+    rule: 'a retry recognizes its own ballots even after later changes',
     seeds: { scenario: 'one-configuration', most: 300 },
     replacements: one(
       'decide',
@@ -89,12 +86,12 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'retry-answers-unsealed',
-    rule: 'a retry answers without writing only when nothing of its own can still win',
+    rule: 'a retry returns without writing only if none of its earlier offers can still be chosen',
     replacements: one('decide', 'const clear = isClear(offers, chosen);', 'const clear = true;'),
   },
   {
     name: 'no-floor',
-    rule: 'ballots below the floor are refused for unknown keys (Accept)',
+    rule: 'an Accept below the low-water mark is refused for an unknown key',
     seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: [
       {
@@ -106,13 +103,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'floor-unknown-to-retries',
-    rule: 'a retry that meets a forgotten key answers unknown',
+    rule: 'a retry ends as unknown if the key was purged after its offer',
     seeds: { scenario: 'one-configuration', most: 1500 },
     replacements: one('decide', 'replies.some((reply) => isLower(oldest.ballot, reply.floorBefore))', 'false'),
   },
   {
     name: 'forget-after-quorum',
-    rule: 'a key is forgotten only after all members accepted the tombstone',
+    rule: 'a key is purged only after all members have accepted the tombstone',
     seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: one(
       'attempt',
@@ -122,12 +119,12 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'fast-in-retries',
-    rule: 'a fast value goes only with the first attempt',
+    rule: 'only the first attempt offers a fast value',
     replacements: one('attempt', "if (isFirst && operation.kind === 'put'", "if (operation.kind === 'put'"),
   },
   {
     name: 'no-floor-fast',
-    rule: 'ballots below the floor are refused for unknown keys (Prepare)',
+    rule: 'a Prepare below the low-water mark is refused for an unknown key',
     seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: [
       {
@@ -139,7 +136,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'forgets-any-tombstone',
-    rule: 'only the exact tombstone that all members accepted is forgotten',
+    rule: 'only the exact tombstone that all members have accepted is purged',
     replacements: one(
       'acceptor',
       'if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt))',
@@ -148,7 +145,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'forgets-over-promise',
-    rule: 'a tombstone is forgotten only when nothing newer is promised',
+    rule: 'a tombstone is purged only if the member has promised nothing newer',
     replacements: one(
       'acceptor',
       'if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt))',
@@ -157,7 +154,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'empty-unsealed',
-    rule: 'an empty result must be known chosen',
+    rule: 'an empty result must be known to be chosen',
     seeds: { scenario: 'forgetting', most: 300 },
     replacements: [
       { module: 'read', from: 'return knownChosen(', to: 'return !chosen.cell.live || knownChosen(' },
@@ -170,7 +167,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'cut-ignored',
-    rule: 'a retry that the bounded history does not reach back to answers unknown',
+    rule: 'a retry ends as unknown if its offer may have been dropped from the bounded history',
     seeds: { scenario: 'losing/c6p2k2', most: 1000 },
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 1' },
@@ -179,7 +176,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'crowd-ignored',
-    rule: 'among many proposers the history may have dropped all changes of one',
+    rule: 'a retry allows for other proposers having pushed all of its changes out of the history',
     seeds: { scenario: 'losing/c6p2k2', most: 1000 },
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 2' },
@@ -188,7 +185,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'newer-dropped-first',
-    rule: 'of the changes of one proposer the history drops the oldest first',
+    rule: 'the history drops the oldest change of a proposer first',
     seeds: { scenario: 'losing/c6p2k2', most: 1000 },
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 3' },
@@ -198,7 +195,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'put-finishes-by-read',
-    rule: 'a put that went fast does not finish by a plain read',
+    rule: 'a put that has offered a fast value does not finish with a plain read',
     replacements: [
       {
         module: 'attempt',
@@ -232,7 +229,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'lifetimes-by-counter',
-    rule: 'lifetimes are named by ballots, not by a counter per key',
+    rule: 'a lifetime is identified by a ballot, not by a counter per key',
     seeds: { scenario: 'lifetimes', most: 100 },
     replacements: one(
       'change',
@@ -242,12 +239,12 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'lifetimes-by-incarnation',
-    rule: 'a lifetime is named by the ballot that set it, not by the incarnation that has it',
+    rule: 'a lifetime is identified by the ballot that set it, not by the incarnation of the key',
     replacements: one('change', 'bindAt(draft.bind, b)', 'bindAt(draft.bind, created)'),
   },
   {
     name: 'fast-by-three-quarters',
-    rule: 'a fast value needs all members, also of four',
+    rule: 'a fast value needs all members, even in a cluster of four',
     seeds: { scenario: 'lifetimes', most: 100 },
     replacements: one(
       'attempt',
@@ -262,7 +259,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   },
   {
     name: 'read-across-forgetting',
-    rule: 'a read does not answer what a member that knows nothing may have forgotten since',
+    rule: 'a read does not return a value that another member may have purged since',
     replacements: one('read', 'if (mayBeForgotten(chosen, replies, config))', 'if (false)'),
   },
 ];

@@ -1,9 +1,9 @@
-/** Schedules over epochs: who merges from whom, and what old and inherited acceptances are worth. */
+/** Scripts that span several epochs. They cover the sources of a state transfer, and old and inherited acceptances. */
 import { memberOf } from './stage.ts';
 import type { Script } from './script.ts';
 import type { Stage } from './stage.ts';
 
-/** `name` proposes from these members only: a classic attempt, accepted where `accepting` says. */
+/** Starts a classic put whose Prepare reaches only `members` and whose Accept reaches only `accepting`. */
 function putClassic(stage: Stage, name: string, members: string, accepting: string, clock = 0): void {
   stage.proposer(name, clock);
   stage.cut(name, 'ABCDE'.replaceAll(new RegExp(`[${members}]`, 'g'), ''));
@@ -20,7 +20,7 @@ function look(stage: Stage, name: string, members: string, clock = 200): void {
   stage.round(name, members);
 }
 
-/** The key is erased at all members, and only these get the request to purge it. */
+/** Erases the key at all members. Only the members in `purging` receive the request to purge it. */
 function purge(stage: Stage, name: string, purging: string, clock: number): void {
   const others = stage.newest.members.map(({ id }) => id).filter((id) => !purging.includes(id));
   const all = purging + others.join('');
@@ -104,7 +104,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'inherited-unpromised',
-    story: 'D merges X from A before the Accept comes; Z is chosen at B and D; the next change of X overwrites it',
+    story: 'D inherits X from A before its Accept arrives; Z is chosen at B and D; the next change of X overwrites Z',
     members: 'ABC',
     steps: (stage) => {
       replace(stage, 'C', 'D');
@@ -112,7 +112,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.proposer('X', 19);
       stage.proposer('Z', 20);
       stage.change('X');
-      for (let i = 0; i < 2; i++) stage.read('X'); // its next ballot is some rounds ahead
+      for (let i = 0; i < 2; i++) stage.read('X'); // This moves the next ballot of X some rounds ahead.
       stage.deliver('X', 'AB', 'prepare');
       stage.deliver('X', 'A', 'accept');
       stage.transfer('D', 'AB');
@@ -128,7 +128,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   {
     control: 'inherited-counts',
     story:
-      'X at B, Y (higher) at C, none chosen; D inherits X from A and B; B and D report X; the next round sees Y at C',
+      'only B accepts X, and only C accepts the higher Y; D inherits X; a read sees X at B and D; the next read sees Y',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'B');
@@ -146,7 +146,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'round-leads-ballot',
-    story: 'a cell of the old epoch with a big round at A dominates the chosen one of the new epoch with a small round',
+    story: 'A holds a cell of the old epoch with a high round; a cell with a low round is chosen in the new epoch',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AC', 'A', 100);
@@ -165,7 +165,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'no-resync',
-    story: 'X is chosen at A and B; A is removed, and then B: C is left, which missed X',
+    story: 'X is chosen at A and B; A and then B are removed; only C remains, which missed X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
@@ -214,7 +214,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'fast-during-transfer',
-    story: 'C alone accepts X and is removed; A and B take Y fast, which is chosen; A then inherits X from C',
+    story: 'only C accepts X and is removed; Y is chosen in a fast round at A and B; A then inherits X from C',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AC', 'C');
@@ -335,7 +335,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'serves-unsealed',
-    story: 'D merges from B and C; C accepts X afterwards in the old epoch: chosen by A and C, unseen by B and D',
+    story: 'D copies from B and C; X is then chosen at A and C in the old epoch; a read of B and D misses X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AC', '');
@@ -349,7 +349,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'joiner-votes-blank',
-    story: 'X is chosen at A and B; D replaces A and votes at once: C and D know nothing',
+    story: 'X is chosen at A and B; D replaces A and votes at once; a read of C and D misses X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
@@ -361,7 +361,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'too-few-sources',
-    story: 'X is chosen at A and B; D replaces A and merges from C alone, which missed X',
+    story: 'X is chosen at A and B; D replaces A and copies from C alone, which missed X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', 'AB');
@@ -373,7 +373,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'no-epoch-check',
-    story: 'A and B still accept X in epoch 1 after D merged from B and C: chosen there, unseen by C and D in epoch 2',
+    story: 'D copies from B and C; X is then chosen at A and B in the old epoch; a read of C and D misses X',
     members: 'ABC',
     steps: (stage) => {
       putClassic(stage, 'X', 'AB', '');

@@ -1,4 +1,4 @@
-/** All directed scripts. */
+/** The list of directed scripts. */
 import { EPOCH_SCRIPTS } from './epochs.ts';
 import { ROUND_SCRIPTS } from './rounds.ts';
 import type { Script } from './script.ts';

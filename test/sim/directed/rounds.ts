@@ -1,13 +1,13 @@
 /**
- * Schedules within one configuration: fast values, retries, erasing and forgetting. A, B, C, D are members; W, X, Y, Z
- * propose.
+ * Scripts within one configuration. They cover fast values, retries, erasing and purging. A to D are members, and U to
+ * Z are proposers. The letter of a proposer also stands for the value that it writes.
  */
 import type { Script } from './script.ts';
 import type { Stage } from './stage.ts';
 
 /**
- * W puts, everybody takes it fast, its owner ends, all accept the tombstone at (1, 2, W); Forget is sent and not
- * delivered.
+ * W puts a value, which all members accept in a fast round. Its owner exits, and all members accept the tombstone at
+ * ballot (1, 2, W). The Forget request is sent but not delivered.
  */
 function liveAndDie(stage: Stage, members: string): void {
   stage.proposer('W');
@@ -17,7 +17,7 @@ function liveAndDie(stage: Stage, members: string): void {
   stage.round('W', members);
 }
 
-/** Somebody reads from these. */
+/** A new proposer reads the key from these members. */
 function look(stage: Stage, name: string, members: string, clock = 60): void {
   stage.proposer(name, clock);
   stage.read(name);
@@ -26,7 +26,7 @@ function look(stage: Stage, name: string, members: string, clock = 60): void {
   stage.round(name, members);
 }
 
-/** X's value was taken by all, but X does not know; it was read, erased and forgotten. */
+/** All members accept the value of X, but their replies are lost. The value is then read, erased and purged. */
 function appliedAndForgotten(stage: Stage, members: string): void {
   stage.proposer('X');
   stage.put('X', true);
@@ -42,7 +42,7 @@ function appliedAndForgotten(stage: Stage, members: string): void {
 export const ROUND_SCRIPTS: readonly Script[] = [
   {
     control: 'fast-by-three-quarters',
-    story: 'A, B, C forget the tombstone and take X fast; the tombstone at D is classic and dominates: X is gone',
+    story: 'A, B and C purge the tombstone and accept X in a fast round; the classic tombstone at D dominates X',
     members: 'ABCD',
     steps: (stage) => {
       liveAndDie(stage, 'ABCD');
@@ -57,7 +57,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'put-finishes-by-read',
-    story: 'X reads the value of Y and answers; Y is erased and forgotten; then the late fast value of X creates X',
+    story: 'X reads and returns the value of Y; Y is erased and purged; the delayed fast value of X then arrives',
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('X', 50);
@@ -80,8 +80,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'next-by-one-ack',
-    story:
-      'A alone accepted X and promised the next ballot; Z is chosen at B and C meanwhile; the next change of X overwrites it',
+    story: 'only A accepts X and promises its next ballot; Z is chosen at B and C; the next change of X overwrites Z',
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('X', 19);
@@ -99,8 +98,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'forgets-any-tombstone',
-    story:
-      'an old Forget hits the tombstone of the next life at A and B; C still holds the value of that life and revives it',
+    story: 'an old Forget reaches the tombstone of the next incarnation at A and B; C still holds that incarnation',
     members: 'ABC',
     steps: (stage) => {
       liveAndDie(stage, 'ABC');
@@ -122,7 +120,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'forgets-over-promise',
-    story: 'A and B promised 4 to X, forget, and take Y (3) fast with C: Y is unanimous, and X writes at 4',
+    story: 'A and B promise round 4 to X and purge the key; all accept Y in fast round 3; X then writes at round 4',
     members: 'ABC',
     steps: (stage) => {
       liveAndDie(stage, 'ABC');
@@ -139,7 +137,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'fast-in-retries',
-    story: 'X was applied, read, erased and forgotten; its retry is taken fast by all: back from the dead',
+    story: 'X is applied, read, erased and purged; all members then accept its retry in a fast round',
     members: 'ABC',
     steps: (stage) => {
       appliedAndForgotten(stage, 'ABC');
@@ -154,7 +152,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   {
     control: 'read-across-forgetting',
     story:
-      'a read finds X at C, which missed the tombstone; C gets it and all forget; the read goes on at A, which knows nothing',
+      'a read finds X at C, which missed the tombstone; all members then purge the key; the read finds nothing at A',
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('X');
@@ -179,7 +177,8 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'lifetimes-by-incarnation',
-    story: 'the owner of X ends and all see it; Y gives the key another owner; the erase for the first one comes late',
+    story:
+      'all members see the owner of X exit; Y gives the key a new owner; the erase for the first owner arrives late',
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('X');
@@ -197,8 +196,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: 'retry-answers-unsealed',
-    story:
-      'A alone accepts W, and then the extension of it by X; the retry of X finds nothing at B and C; A revives both',
+    story: 'only A accepts W and its extension by X; the retry of X finds nothing at B and C; a read of A revives both',
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('W');
@@ -230,8 +228,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
   },
   {
     control: null,
-    story:
-      'X was applied, read, erased and forgotten; copies of its Prepare are refused by the only member; its retry must not put again',
+    story: 'X is applied, read, erased and purged; the only member refuses a duplicate of its Prepare; X then retries',
     members: 'A',
     steps: (stage) => {
       appliedAndForgotten(stage, 'A');

@@ -1,10 +1,12 @@
-/** A directed script: the steps of one schedule that breaks when a rule is off and holds when it is on. */
+/**
+ * A directed script is one handwritten schedule. It passes with all rules, and fails when its control disables a rule.
+ */
 import { Stage } from './stage.ts';
 import type { ShellRule } from '../controls/control.ts';
 import type { Cores } from '../cores.ts';
 
 export interface Script {
-  /** The control whose rule it is about; null: it holds for a reason that no one rule gives. */
+  /** The control that makes the script fail, or null if the script does not depend on a single rule. */
   readonly control: string | null;
   readonly story: string;
   /** The letters of the initial members. */
@@ -12,7 +14,7 @@ export interface Script {
   readonly steps: (stage: Stage) => void;
 }
 
-/** What was broken, or null. */
+/** Runs the script, and returns the violation or null. */
 export function play(script: Script, cores: Cores, off: readonly ShellRule[] = []): string | null {
   const stage = new Stage(cores, script.members, off);
   script.steps(stage);

@@ -1,11 +1,10 @@
 /**
- * A stage for directed scripts: members and proposers without time, chance or a network of their own. Every message
- * that was ever sent stays at hand; a script says which one is delivered next, to whom, and whether the reply gets
- * through. Nothing happens by itself. At the end the invariants and the histories of the simulation judge what
- * happened.
+ * Runs members and proposers under the full control of a script, without timers, randomness or a network. Every message
+ * stays available after it was sent. The script chooses the next message, its recipients, and whether the replies
+ * arrive. At the end, the simulation's invariants and linearizability are checked.
  *
- * A step that is not possible (there is no such message, the operation is over) does nothing: with its rule on, a
- * script goes another way than with its rule off.
+ * An impossible step, such as the delivery of a message that was never sent, does nothing. This lets one script take
+ * different paths with and without its rule.
  */
 import { History } from '../history.ts';
 import { Invariants, Violation } from '../invariants.ts';
@@ -38,7 +37,7 @@ interface Actor {
   readonly sent: Sent[];
 }
 
-/** The member of that letter, as configurations list it. */
+/** Returns the configuration entry for the member with this letter. */
 export function memberOf(name: string): Member {
   return { name, id: name };
 }
@@ -52,7 +51,7 @@ export class Stage {
   readonly #acceptors = new Map<string, Acceptor>();
   readonly #syncedEpochs = new Map<string, number>();
   readonly #lostEpochs = new Map<string, number>();
-  /** What each member has read from its sources and not merged yet. */
+  /** The states that each member has read from its sources and has not merged yet. */
   readonly #copies = new Map<string, readonly SourceState[] | null>();
   readonly #actors = new Map<string, Actor>();
   readonly #open = new Map<Operation, HistoryOperation | null>();
@@ -60,7 +59,7 @@ export class Stage {
   #ids = 0;
   #nowMs = 0;
 
-  /** `members`: the letters of the initial members. */
+  /** `members` contains one letter for each initial member. */
   constructor(cores: Cores, members: string, off: readonly ShellRule[] = []) {
     this.#cores = cores;
     this.#off = off;
@@ -70,7 +69,7 @@ export class Stage {
     this.adopt(members);
   }
 
-  /** A proposer outside of the members; the letter's place in the alphabet is its number, so Z's ballots beat X's. */
+  /** Creates a proposer that is not a member. Its id is its character code, so within a round Z's ballot beats X's. */
   proposer(name: string, clock = 0): void {
     const base = this.#cores.createProposer(name.charCodeAt(0));
     const limits = {
@@ -78,7 +77,7 @@ export class Stage {
       attemptMs: ATTEMPT_MS,
       slowMsMin: 0,
       slowMsMax: 0,
-      rereads: 0, // they change nothing
+      rereads: 0, // Repeated reads change no state.
       forgets: true,
       deliversOnce: false,
     };
@@ -97,14 +96,14 @@ export class Stage {
     return this.#start(name, this.#cores.createChange(KEY, appending(id), { tag: id }), 'change', id);
   }
 
-  /** A change that does nothing if the key does not exist. */
+  /** Starts a change that does nothing if the key does not exist. */
   extend(name: string): Operation {
     const id = ++this.#ids;
     const change: Change = (cell, b) => (cell?.live ? appending(id)(cell, b) : { draft: null, result: null });
     return this.#start(name, this.#cores.createChange(KEY, change, { tag: id }), 'extend', id);
   }
 
-  /** A change that gives the key another lifetime. */
+  /** Starts a change that gives the key a new lifetime. */
   touch(name: string): Operation {
     const id = ++this.#ids;
     return this.#start(name, this.#cores.createChange(KEY, appending(id, BIND), { tag: id }), 'change', id);
@@ -115,7 +114,7 @@ export class Stage {
     return this.#start(name, this.#cores.createRead(KEY, { tag: id }), 'read', id);
   }
 
-  /** Erases what this member holds; the members observe the end of its owner first. */
+  /** Starts an erase of the value that `holder` stores, after `observers` have observed the end of its lifetime. */
   erase(name: string, holder: string, observers: string): Operation | null {
     const cell = this.cellAt(holder);
     if (cell === null || !cell.live || cell.bind === null) return null;
@@ -126,7 +125,7 @@ export class Stage {
     return this.eraseAfter(name, life);
   }
 
-  /** These see the end of what the key is bound to at one of them. */
+  /** Lets `observers` observe the end of the lifetime that the key has at `holder`, and returns that lifetime. */
   observe(holder: string, observers: string): Ballot {
     const { life } = (this.cellAt(holder) as Cell).bind as Bind;
     for (const one of observers) {
@@ -138,7 +137,7 @@ export class Stage {
     return life;
   }
 
-  /** An erase for the end of that lifetime, which the history does not expect to have an effect. */
+  /** Starts an erase for this lifetime without recording it in the history. */
   eraseAfter(name: string, life: Ballot): Operation {
     return this.#start(name, this.#cores.createErase(KEY, life, { tag: -1 }), null, -1);
   }
@@ -162,17 +161,20 @@ export class Stage {
     }
   }
 
-  /** Delivers the newest request of this kind (or an older one: `nth` from the first) to each; replies come back. */
+  /**
+   * Delivers the proposer's newest request of this kind to each member, and returns the replies to the proposer. `nth`
+   * selects an older request, where 0 is the first.
+   */
   deliver(name: string, to: string, kind: RegisterRequest['kind'], nth = -1): void {
     for (const member of to) this.#deliver(name, member, kind, nth, true);
   }
 
-  /** The same, but the replies are lost. */
+  /** Works like `deliver`, but the replies are lost. */
   deliverSilently(name: string, to: string, kind: RegisterRequest['kind'], nth = -1): void {
     for (const member of to) this.#deliver(name, member, kind, nth, false);
   }
 
-  /** Whatever the proposer sent last goes to these and back, then what it sends on that, until it sends nothing new. */
+  /** Exchanges requests and replies with these members, until the proposer sends nothing new or only a hint. */
   round(name: string, to: string): void {
     const { sent } = this.#actor(name);
     for (let last = sent.at(-1); last !== undefined && !isHint(last); last = sent.at(-1)) {
@@ -181,7 +183,7 @@ export class Stage {
     }
   }
 
-  /** What its present attempt waits for does not come: it decides with what it has, or begins the next one. */
+  /** Times out the current attempt. The proposer decides with the replies that it has, or starts another attempt. */
   retry(name: string): void {
     const { sent } = this.#actor(name);
     const before = sent.length;
@@ -191,12 +193,12 @@ export class Stage {
     }
   }
 
-  /** It waits no longer for the slowest. */
+  /** Runs the proposer's timers, so that it stops waiting for the slowest members. */
   goOn(name: string): void {
     this.#propose(name, (proposer, out) => this.#cores.stepTime(proposer, this.#nowMs, out));
   }
 
-  /** These members are cut off from the proposer, as it knows. */
+  /** Notifies the proposer that it has lost its connections to these members. */
   cut(name: string, members: string): void {
     const { proposer } = this.#actor(name);
     for (const member of members) {
@@ -210,7 +212,7 @@ export class Stage {
     return this.#at(member).keys.get(KEY)?.cell ?? null;
   }
 
-  /** Decides the next configuration; nobody knows it yet. */
+  /** Decides the next configuration. No member or proposer knows it yet. */
   decide(step: Step): void {
     this.newest = this.#cores.nextConfig(this.newest, step);
     this.#invariants.onConfig(this.newest);
@@ -231,14 +233,14 @@ export class Stage {
     this.adopt(name);
   }
 
-  /** The proposer learns the configuration of that epoch (the newest). */
+  /** The proposer learns the configuration of this epoch, which defaults to the newest. */
   learns(name: string, e: number = this.newest.epoch): void {
     const config = this.#invariants.configAt(e);
     const all = (1 << config.members.length) - 1;
     this.#propose(name, (proposer, out) => this.#cores.stepConfig(proposer, config, all, this.#nowMs, out));
   }
 
-  /** The member reads the key from as many of these candidates as it needs, in this order, if it needs a transfer. */
+  /** If the member needs a state transfer, it reads the key from as many candidates as it needs, in this order. */
   copy(name: string, candidates: string): void {
     this.adopt(this.#off.includes('seal') ? name : name + candidates);
     if (this.#at(name).isComplete || this.#lostEpochs.get(name) === this.newest.epoch) return;
@@ -265,7 +267,7 @@ export class Stage {
     this.merge(name);
   }
 
-  /** What was broken, or null. */
+  /** Runs the final checks, and returns the violation or null. */
   judge(): string | null {
     try {
       this.#invariants.finish();
@@ -288,7 +290,7 @@ export class Stage {
 
   #actor(name: string): Actor {
     const actor = this.#actors.get(name);
-    if (actor === undefined) throw new Error(`there is no proposer ${name}`);
+    if (actor === undefined) throw new Error(`The script has not created the proposer ${name}.`);
     return actor;
   }
 

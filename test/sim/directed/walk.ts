@@ -13,7 +13,7 @@ import { memberOf, Stage } from './stage.ts';
 const LETTERS = 'ABCDEFGHIJ';
 const MOVES = 60;
 
-/** What was broken, or null. */
+/** Runs the random script of this seed, and returns the violation or null. */
 export function walk(seed: number, cores: Cores, off: readonly ShellRule[] = []): string | null {
   try {
     return new Walk(streamOf(seed, 'walk'), cores, off).run();
@@ -106,7 +106,7 @@ class Walk {
     return this.#random.pick(this.#stage.newest.members).id;
   }
 
-  /** Each node with that probability, in random order. */
+  /** Picks each node with this probability, and returns the picked nodes in random order. */
   #some(probability: number): string {
     const nodes = [...this.#nodes].filter(() => this.#random.chance(probability));
     return Array.from({ length: nodes.length }, () => nodes.splice(this.#random.below(nodes.length), 1)).join('');

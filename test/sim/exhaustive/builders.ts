@@ -1,4 +1,4 @@
-/** Short words for writing scenarios down. */
+/** Helpers for defining the scenarios of the exhaustive checker. */
 import { firstConfig, type Step } from '../../../kv/membership/config.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { memberName, memberOf } from './names.ts';
@@ -8,7 +8,7 @@ import type { OperationPlan, PrefixStep, Variant } from './scenario.ts';
 export type Kind = OperationPlan['kind'];
 type More = Partial<OperationPlan>;
 
-/** An operation of the proposer `p` in one configuration. */
+/** An operation of this proposer in a scenario with one configuration. */
 export function op(kind: Kind, p: number, rounds: readonly number[], more: More = {}): OperationPlan {
   return { kind, p, rounds: [rounds], ...more };
 }
@@ -41,17 +41,17 @@ export const replace = (old: number, m: number): Step => ({
 export const resize = (by: 1 | -1): Step => ({ kind: 'resize', by });
 export const restart = (m: number): Step => ({ kind: 'restart', members: [memberOf(m)] });
 
-/** With so many ballots of history in a cell. */
+/** Patches the cores to keep this many ballots in the history of a cell. */
 export function history(kept: number): readonly Replacement[] {
   return [{ module: 'change', from: 'HISTORY_MAX = 16', to: `HISTORY_MAX = ${kept}` }];
 }
 
-/** So many members, from 0 on. */
+/** Returns the member numbers from 0 to `members - 1`. */
 export function count(members: number): readonly number[] {
   return Array.from({ length: members }, (_, m) => m);
 }
 
-/** What operation 0 creates is there at these members, and its end is observed by all of them. */
+/** A prefix in which operation 0 creates the key at these members, and all of them observe the end of its lifetime. */
 export function createdAndEnded(members: readonly number[]): readonly PrefixStep[] {
   return [
     { operation: 0, members },
@@ -61,7 +61,7 @@ export function createdAndEnded(members: readonly number[]): readonly PrefixStep
 
 export type Draft = Omit<OperationPlan, 'rounds' | 'p'> & { readonly draws: number };
 
-/** One variant per order of the operations' ballots: each draws its own in order, all others' may lie between. */
+/** Returns one variant for each interleaving of the operations' ballots. */
 export function everyOrder(drafts: readonly Draft[], rest: Omit<Variant, 'operations' | 'name'>): readonly Variant[] {
   return ordersOf(drafts.map(({ draws }) => draws)).map((slots) => {
     const operations = drafts.map(({ draws: _, ...plan }, slot): OperationPlan => {
@@ -75,7 +75,7 @@ function roundsOf(slots: readonly number[], slot: number): number[] {
   return slots.flatMap((other, i) => (other === slot ? [i + 1] : []));
 }
 
-/** All ways to interleave so many draws of each. */
+/** Returns all interleavings of the operations' draws. `draws` has the number of ballots of each operation. */
 function ordersOf(draws: readonly number[]): number[][] {
   if (draws.every((count) => count === 0)) return [[]];
   return draws.flatMap((count, slot) => {

@@ -1,6 +1,6 @@
 /**
- * Where the exhaustive checker catches each rule that is switched off. The rules are those of the simulation's
- * controls, as far as they concern what is modelled here; the rules of the shell are rules of the model.
+ * The negative controls of the exhaustive checker, each with the scenario that catches it. Most of them are shared with
+ * the simulation (../controls). A rule outside the cores is disabled by a flag of the model.
  */
 import { findControl } from '../controls/index.ts';
 import { one } from '../controls/control.ts';
@@ -9,7 +9,7 @@ import type { Replacement } from '../cores.ts';
 export interface ExhaustiveControl {
   readonly name: string;
   readonly rule: string;
-  /** Where it is caught. */
+  /** The scenario that finds the violation. */
   readonly scenario: string;
   readonly replacements: readonly Replacement[];
   readonly servesUnsealed?: boolean;
@@ -48,7 +48,7 @@ const CAUGHT_IN: readonly (readonly [scenario: string, controls: readonly string
 
 function shared(name: string, scenario: string): ExhaustiveControl {
   const control = findControl(name);
-  if (control === undefined) throw new Error(`no control is called '${name}'`);
+  if (control === undefined) throw new Error(`Unknown control '${name}'.`);
   const { rule, replacements, shell = [] } = control;
   return { name, rule, scenario, replacements, servesUnsealed: shell.includes('seal') };
 }
@@ -57,13 +57,13 @@ export const EXHAUSTIVE_CONTROLS: readonly ExhaustiveControl[] = [
   ...CAUGHT_IN.flatMap(([scenario, names]) => names.map((name) => shared(name, scenario))),
   {
     name: 'empty-read-unsealed',
-    rule: 'a plain read answers that nothing is there only when that is known to be chosen',
+    rule: 'a plain read returns an empty result only if the tombstone is known to be chosen',
     scenario: 'erase-read-read',
     replacements: one('read', 'return knownChosen(', 'return !chosen.cell.live || knownChosen('),
   },
   {
     name: 'refused-copies',
-    rule: 'a retry takes the refusals of all for proof only where requests arrive once',
+    rule: 'a retry trusts the refusals of all members only if requests are never duplicated',
     scenario: 'refusals',
     replacements: [],
     arrivesTwice: true,

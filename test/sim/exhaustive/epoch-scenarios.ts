@@ -1,4 +1,4 @@
-/** The scopes that are searched over several configurations, decided in order and each at any time. */
+/** The scenarios with several configurations. The configurations are decided in order, each at any time. */
 import { across, count, fill, founded, only, remove, replace, resize, restart } from './builders.ts';
 import type { Scenario, Variant } from './scenario.ts';
 
@@ -20,7 +20,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'replace-retry',
-    'a put goes on in the epoch after a member was replaced, and a read follows it',
+    'a put is retried after a member was replaced, and a read follows it',
     only([across('put', 1, [[1], [2]]), across('read', 2, [[], [1]], { ...classic, after: [0] })], {
       ...REPLACED,
     }),
@@ -72,7 +72,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'inherited-read',
-    'two puts are accepted by one member each, a joiner inherits the lower one, two reads',
+    'two puts are accepted by one member each, a new member inherits the lower one, and two reads follow',
     only(
       [
         across('put', 1, [[1], []], classic),
@@ -93,7 +93,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'remove-put',
-    'one member has accepted a value and is removed; a put and a read while the other two transfer',
+    'one member has accepted a value and is removed; a put and a read during the resulting state transfers',
     only(
       [
         across('put', 1, [[1], []], classic),
@@ -111,7 +111,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'remove-purge',
-    'a key is erased, purged and read while the remaining members transfer',
+    'a key is erased, purged and read during the state transfers after a removal',
     only(
       [
         across('put', 1, [[1], []], { ...classic, mortal: true }),
@@ -123,7 +123,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'three-two-one',
-    'a value at two of three, and two decreases',
+    'two of three members hold a value, and two members are removed',
     only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [1], [1]], classic)], {
       first: founded(3),
       steps: [remove(0), remove(1)],
@@ -132,7 +132,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'skipped-decrease',
-    'a value at two of three, two decreases and a replacement, which members may sleep through',
+    'two of three members hold a value; two removals and a replacement follow, which members may skip',
     only([across('put', 1, [[1], [], [], []], classic), across('read', 2, [[], [], [], [1]], classic)], {
       first: founded(3),
       steps: [remove(2), remove(0), replace(1, 3)],
@@ -141,7 +141,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'resize-fill',
-    'a value at two of three, a fourth vote, and a fourth member',
+    'two of three members hold a value, and a fourth vote is added and then filled',
     only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [], [1]], classic)], {
       first: founded(3),
       steps: [resize(1), fill(3)],
@@ -150,7 +150,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   ),
   quick(
     'restart-retry',
-    'a value is lost with all members, a new cluster begins, and the put that made it is retried',
+    'all members lose a value, the cluster restarts empty, and the put is retried',
     only([across('put', 1, [[1], [1, 2]])], {
       first: founded(1),
       steps: [restart(1)],

@@ -1,6 +1,7 @@
 /**
- * Epochs in a search. The configurations are given. A member adopts any newer one at any time, or when it is asked to
- * be a source. A member that is not complete reads its sources one by one and merges when it has enough.
+ * The transitions for membership changes. The scenario defines the configurations. A member may adopt any newer one at
+ * any time, and adopts it when it is asked to be a source. An incomplete member reads its sources one by one, and
+ * merges their pages when it has enough.
  */
 import type { Config } from '../../../kv/paxos/messages.ts';
 import { hasMember } from '../../../kv/paxos/transfer.ts';
@@ -44,7 +45,7 @@ function adopted(model: Model, state: State, m: number, config: Config): State {
   return withMember(state, m, { acceptor: model.members.adopt(acceptor, m, config), pages: [] });
 }
 
-/** The state after the member has read one more source; null if it has no use for that source. */
+/** Returns the state after the member has read one more source, or null if it has no use for that source. */
 function copied(model: Model, state: State, m: number, source: number): { state: State; page: number } | null {
   const { members, variant } = model;
   const { acceptor, pages } = state.members[m] as MemberState;
@@ -59,7 +60,7 @@ function copied(model: Model, state: State, m: number, source: number): { state:
   return { state: members.at(acceptor).active ? next : (merged(model, next, m) ?? next), page };
 }
 
-/** The state after the member has merged its pages; null if they are not enough. */
+/** Returns the state after the member has merged its pages, or null if it does not have enough pages. */
 function merged(model: Model, state: State, m: number): State | null {
   const member = state.members[m] as MemberState;
   const acceptor = member.pages.length === 0 ? null : model.members.merge(member.acceptor, m, member.pages);

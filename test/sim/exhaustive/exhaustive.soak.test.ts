@@ -1,6 +1,6 @@
 /**
- * Every invariant holds in every state of the quick scopes, and every rule that is switched off is caught in one of
- * them.
+ * Checks that every invariant holds in every state of the quick scenarios, and that each negative control causes a
+ * violation in one of them.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -18,11 +18,11 @@ const UNLIMITED: Limits = { statesMax: Infinity, mustStop: () => false };
 
 function scenarioNamed(name: string): Scenario {
   const [scenario] = findScenarios(name);
-  if (scenario === undefined) throw new Error(`no scenario is called '${name}'`);
+  if (scenario === undefined) throw new Error(`Unknown scenario '${name}'.`);
   return scenario;
 }
 
-/** The answers, as text, that the operations can have given together. */
+/** Returns every combination of results that the operations can have, as strings. */
 async function answersOf(variant: Variant): Promise<Set<string>> {
   const model = new Model(await loadCores(), { ...variant, configs: [variant.first] });
   const open = [model.encode(model.initial())];
@@ -50,14 +50,14 @@ describe('the exhaustive checker', () => {
   }
 
   for (const control of EXHAUSTIVE_CONTROLS) {
-    it(`catches it when this is off: ${control.rule}`, async () => {
+    it(`finds a violation without the rule: ${control.rule}`, async () => {
       const { violation, trace } = await runScenario(scenarioNamed(control.scenario), control, UNLIMITED);
       assert.notEqual(violation, null);
       assert.notEqual(trace.length, 0);
     });
   }
 
-  it('searches the same states every time, and as many when a value has another name', async () => {
+  it('visits the same number of states in repeated searches and in symmetric variants', async () => {
     const { variants } = scenarioNamed('few-members');
     const count = async (name: string): Promise<number> =>
       (await runScenario(scenarioNamed('few-members'), null, UNLIMITED, name)).states;
@@ -66,24 +66,24 @@ describe('the exhaustive checker', () => {
     assert.equal(await count('2-0011'), await count('2-1100'));
   });
 
-  it('finds the same answers when members are not taken for alike', async () => {
+  it('finds the same results without the symmetry reduction of members', async () => {
     const plans = { first: founded(3), name: 'plain', operations: [op('put', 1, [1]), op('read', 2, [2])] };
     const reduced = await answersOf(plans);
     assert.ok(reduced.size > 5);
     assert.deepEqual(await answersOf({ ...plans, alike: [] }), reduced);
   });
 
-  it('finds the same answers when every step that only sends is a state', async () => {
+  it('finds the same results when a step that only sends is a state of its own', async () => {
     const operations = [op('put', 1, [1]), op('put', 2, [2]), op('read', 3, [3])];
     const plans = { first: founded(2), name: 'plain' };
     const reduced = await answersOf({ ...plans, operations });
     assert.ok(reduced.size > 8);
-    // Operations of one proposer are not reduced: what each begins may matter to the other.
+    // The reduction does not apply to operations that share a proposer, because they can affect each other.
     const shared = operations.map((plan) => ({ ...plan, p: 1 }));
     assert.deepEqual(await answersOf({ ...plans, operations: shared }), reduced);
   });
 
-  it('says that a search was not complete when its bound ended it', async () => {
+  it('reports an incomplete search when it reaches the state limit', async () => {
     const limits: Limits = { statesMax: 100, mustStop: () => false };
     const { isComplete, violation, states } = await runScenario(scenarioNamed('put-read'), null, limits);
     assert.equal(violation, null);
@@ -91,10 +91,10 @@ describe('the exhaustive checker', () => {
     assert.ok(states >= 100 && states < 1000);
   });
 
-  it('tells the steps to a violation with the names of the members, and the variant that has it', async () => {
+  it('reports the violating variant and a trace with the names of the members', async () => {
     const control = EXHAUSTIVE_CONTROLS.find(({ name }) => name === 'fast-by-quorum') ?? null;
     const { trace, violated } = await runScenario(scenarioNamed('put-put'), control, UNLIMITED);
-    assert.match(trace.join('\n'), /put 0 begins: sends prepare .*\nA gets put 0's prepare/);
+    assert.match(trace.join('\n'), /put 0 begins: sends prepare .*\nA receives put 0's prepare/);
     assert.notEqual(violated, null);
   });
 });

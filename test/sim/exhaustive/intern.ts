@@ -1,12 +1,11 @@
 /**
- * Small numbers for what occurs again and again in a search: two things with the same text are the same thing. States
- * are made of these numbers, so they are compared and kept cheaply, and each core step is computed once per different
- * input.
+ * Interns the values of a search as small numbers. Two values with the same text get the same number. States consist of
+ * these numbers, so they are cheap to compare and store, and each step of a core is computed once per distinct input.
  */
 import { historyOf } from '../../../kv/paxos/change.ts';
 import type { Ballot, Cell } from '../../../kv/paxos/messages.ts';
 
-/** Numbers are written as one UTF-16 code unit each. */
+/** A state encodes each number as one UTF-16 code unit. */
 const NUMBERS_MAX = 0xffff;
 
 export class Interner<T> {
@@ -40,7 +39,7 @@ export function ballotText(b: Ballot): string {
   return b.round === 0 && b.proposer === 0 && b.epoch === 0 ? '-' : `${b.epoch}.${b.round}.${b.proposer}`;
 }
 
-/** Everything that distinguishes a cell, readable: the value (ids of operations), what made it, what it depends on. */
+/** Returns a readable text that identifies a cell by its value, its history and its lifetime. */
 export function cellText(cell: Cell | null): string {
   if (cell === null) return 'nothing';
   let text = cellTexts.get(cell);

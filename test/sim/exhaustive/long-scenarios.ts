@@ -1,4 +1,4 @@
-/** Larger scopes, on demand: some are searched whole within minutes, others as far as memory and time allow. */
+/** Larger scenarios that are run by hand. Some finish within minutes, and others run until they reach a limit. */
 import { across, count, everyOrder, founded, grow, history, only, op, remove, replace } from './builders.ts';
 import type { Draft } from './builders.ts';
 import type { Scenario, Variant } from './scenario.ts';
@@ -16,12 +16,12 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   long('put-put-2', 'two puts, two attempts each', everyOrder([put2, put2], { first: founded(3) })),
   long(
     'put-put-hints',
-    'the same, and members may learn what is chosen',
+    'two puts with two attempts each, where members may learn what is chosen',
     everyOrder([put2, put2], { first: founded(3), hints: true }),
   ),
   long(
     'put-put-refusals',
-    'two puts that hear refusals, the first with two attempts',
+    'two puts that receive refusals, the first with two attempts',
     everyOrder([put2, { kind: 'put', draws: 1 }], { first: founded(3), nacks: true }),
   ),
   long('put-read-2', 'a put with two attempts, and a read', everyOrder([put2, read2], { first: founded(3) })),
@@ -50,17 +50,17 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   long('change-change-2', 'two changes, two attempts each', everyOrder([change2, change2], { first: founded(3) })),
   long(
     'change-change-k1',
-    'the same with one ballot of history',
+    'two changes with two attempts each, and a history of one ballot',
     only([op('change', 1, [1, 2, 5, 6]), op('change', 2, [3, 4, 7, 8])], { settings: history(1) }),
   ),
   long(
     'put-extend-read',
-    'a put, a change of what is there with two attempts, and a read',
+    'a put, a change of the existing value with two attempts, and a read',
     only([op('put', 1, [1]), op('extend', 2, [2, 3, 4, 5]), op('read', 3, [6], { classic: true })]),
   ),
   long(
     'next-ballots',
-    'three changes of one proposer, each at the ballot that the one before prepared, and a change of another',
+    'three changes of one proposer that use prepared ballots, and a change of another proposer',
     only([op('change', 1, [1, 4]), op('change', 1, [5, 8]), op('change', 1, [9]), op('change', 2, [2, 3, 6, 7])]),
   ),
   long(
@@ -70,7 +70,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'put-erase-retry-2',
-    'a put with two attempts, and its erase with two, every order of ballots',
+    'a put with two attempts, and its erase with two, in every order of ballots',
     everyOrder(
       [
         { ...put2, mortal: true },
@@ -86,7 +86,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'put-erase-forget',
-    'a put with two attempts, its erase, and forgetting, every order of ballots',
+    'a put with two attempts, its erase and purge, in every order of ballots',
     everyOrder(
       [
         { ...put2, mortal: true },
@@ -97,14 +97,14 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'put-erase-collect-put',
-    'a put with two attempts, its erase, a collector, and a late put',
+    'a put with two attempts, its erase, a garbage collection, and a late put',
     only([op('put', 1, [1, 6], mortal), op('erase', 2, [2]), op('collect', 3, [3]), op('put', 4, [5])], {
       forgets: true,
     }),
   ),
   long(
     'forget-put-read',
-    'a value that all members know to be chosen, its erase and forgetting, another put, and two plain reads',
+    'a value that all members know to be chosen, its erase and purge, another put, and two plain reads',
     only(
       [
         op('put', 1, [1], { ...mortal, classic: true }),
@@ -147,12 +147,12 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'replace-puts',
-    'a put that goes on in the epoch after a member was replaced, and another there',
+    'a put that is retried after a member was replaced, and another put in the new epoch',
     only([across('put', 1, [[1], [2]]), across('put', 2, [[], [1, 3]])], { first: founded(3), steps: [replace(0, 3)] }),
   ),
   long(
     'replace-read',
-    'a put that goes on in the epoch after a member was replaced, and a read there',
+    'a put that is retried after a member was replaced, and a read in the new epoch',
     only([across('put', 1, [[1], [2]]), across('read', 2, [[], [1, 3]])], {
       first: founded(3),
       steps: [replace(0, 3)],
@@ -160,7 +160,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'replace-erase',
-    'a put, and its erase and forgetting in the epoch after a member was replaced',
+    'a put, and its erase and purge in the epoch after a member was replaced',
     only([across('put', 1, [[1], [3]], mortal), across('erase', 2, [[], [1]])], {
       first: founded(3),
       steps: [replace(0, 3)],
@@ -170,7 +170,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'three-two-one-puts',
-    'two decreases, and a put in each epoch',
+    'two removals, with two puts and a read',
     only(
       [
         across('put', 1, [[1], [], []], { classic: true }),
@@ -185,7 +185,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   ),
   long(
     'grow-puts',
-    'a member more, and two puts',
+    'two puts while a fourth member is added',
     only([across('put', 1, [[1], [1]]), across('put', 2, [[], [2]], { classic: true })], {
       first: founded(3),
       steps: [grow(3)],

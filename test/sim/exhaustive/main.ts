@@ -1,9 +1,9 @@
 /**
- * The exhaustive checker of the protocol cores: `npm run sim -- exhaustive [SCENARIO[/VARIANT]|quick|long|all]`.
- * Without arguments: the list. Every state of a scenario is searched, the shortest steps to a violation are printed,
- * and the command that finds it again.
+ * The exhaustive checker of the protocol cores: `npm run sim -- exhaustive [SCENARIO[/VARIANT]|quick|long|all]`. It
+ * visits every state of a scenario and checks the invariants of PROTOCOL.md, 9. On a violation, it prints the shortest
+ * trace and the command that repeats the search, and exits with code 1.
  *
- * Exit code 1 when an invariant was broken. SIGINT and SIGTERM end the search with what was covered.
+ * SIGINT and SIGTERM stop the search, which then reports what it has covered.
  */
 import { parseArgs } from 'node:util';
 import { UsageError } from '../cli/options.ts';
@@ -16,28 +16,30 @@ import type { ScenarioResult } from './run.ts';
 import type { Scenario } from './scenario.ts';
 import type { SearchReport } from './search.ts';
 
-const USAGE = `npm run sim -- exhaustive [SCENARIO[/VARIANT]|quick|long|all] [options]
+const USAGE = `Usage: npm run sim -- exhaustive [SCENARIO[/VARIANT]|quick|long|all] [options]
 
-  (nothing), --list           the list of scenarios
-  quick, long, all            those that CI searches whole, the larger ones, both
-  --states-max N              ends a scenario's search after so many states (3000000)
-  --minutes M                 ends everything after that time
-  --off CONTROL               with one rule of the protocol switched off
-  --controls                  the rules that can be switched off, and the scenarios that find it
-  --json                      one JSON object per scenario, for machines`;
+"quick" selects the scenarios that the test suite searches completely, and "long" selects the larger ones.
+
+Options:
+  --list           List the scenarios. This is the default without arguments.
+  --states-max N   Stop the search of a scenario after N states (default: 3000000).
+  --minutes M      Stop all searches after M minutes.
+  --off CONTROL    Disable one rule of the protocol.
+  --controls       List the rules that can be disabled, and the scenario that catches each.
+  --json           Print one JSON object per scenario.`;
 
 const STATES_MAX = 3_000_000;
 const PROGRESS_MS = 10_000;
-/** How often the search lets signals in. */
+/** How often the search yields to the event loop, so that the signal handlers can run. */
 const BREATH_MS = 200;
 
 export const EXHAUSTIVE_COMMAND: Command = {
   name: 'exhaustive',
-  about: 'searches all states of small scopes of the cores; without more arguments: the list of them',
+  about: 'visits every state of small scenarios of the protocol cores; run it without arguments to list them',
   run: (args) => run(args).catch(explain),
 };
 
-/** A wrong command line is answered with what would be right. */
+/** Prints a usage error with the help text, and returns the exit code. Other errors are rethrown. */
 function explain(error: unknown): number {
   const isUsage = error instanceof UsageError || (error instanceof TypeError && 'code' in error);
   if (!isUsage) throw error;
@@ -91,7 +93,7 @@ async function searchAll(options: Options): Promise<number> {
   const scenarios = findScenarios(options.name).filter((scenario) => hasVariant(scenario, options.variant));
   if (scenarios.length === 0) {
     throw new UsageError(
-      `no scenario is called '${options.name}'${options.variant === null ? '' : ` with that variant`}; --list lists them`,
+      `Unknown scenario '${options.name}'${options.variant === null ? '' : ` or variant '${options.variant}'`}. List the scenarios with --list.`,
     );
   }
   let isStopped = false;
@@ -116,7 +118,7 @@ async function searchAll(options: Options): Promise<number> {
   return 0;
 }
 
-/** Lets signals through now and then, says how far a long search is, and ends it when its time is over. */
+/** Periodically yields to the event loop, prints the progress of a search, and stops it at the time limit. */
 class Watch {
   readonly #name: string;
   readonly #options: Options;
@@ -158,7 +160,7 @@ function tell(result: ScenarioResult, { control, json }: Options): void {
   console.log(`  ${result.violation}`);
   result.trace.forEach((line, i) => console.log(`  ${String(i + 1).padStart(3)}. ${line}`));
   console.log(
-    `  again: npm run sim -- exhaustive ${scenario}/${String(result.violated)}${off === null ? '' : ` --off ${off}`}`,
+    `  replay: npm run sim -- exhaustive ${scenario}/${String(result.violated)}${off === null ? '' : ` --off ${off}`}`,
   );
 }
 
@@ -169,14 +171,14 @@ function hasVariant(scenario: Scenario, variant: string | null): boolean {
 function controlOf(name: string | undefined): ExhaustiveControl | null {
   if (name === undefined) return null;
   const control = findExhaustiveControl(name);
-  if (control === undefined) throw new UsageError(`no control is called '${name}'; --controls lists them`);
+  if (control === undefined) throw new UsageError(`Unknown control '${name}'. List the controls with --controls.`);
   return control;
 }
 
 function positive(text: string, option: string): number {
   const number = Number(text);
   if (!Number.isFinite(number) || number <= 0)
-    throw new UsageError(`--${option} takes a number above 0, not '${text}'`);
+    throw new UsageError(`Invalid value '${text}' for --${option}. Use a number above 0.`);
   return number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The acceptors of a search as numbered states of one key. Every step is the core's own, taken on a copy once per
- * different (state, message), and checked there for what holds of one member by itself (PROTOCOL.md, 9.1).
+ * The acceptors of a search, as interned states of one key. Each step runs the real core on a copy, once per distinct
+ * state and message, and checks the invariants of a single member (PROTOCOL.md, 9.1).
  */
 import { PlainEntries } from '../../../kv/paxos/entries.ts';
 import { compareBallots, isLower, sameBallot } from '../../../kv/paxos/ballot.ts';
@@ -18,9 +18,9 @@ export const KEY = 'k';
 export interface MemberStep {
   readonly state: number;
   readonly reply: number;
-  /** The cell at a ballot whose acceptance was replied, or -1. */
+  /** The offer that the reply reports as accepted, or -1. */
   readonly accepted: number;
-  /** It was not what the member held before. */
+  /** Whether the acceptance differs from the member's previous acceptance. */
   readonly isNew: boolean;
   readonly violation: string | null;
 }
@@ -29,9 +29,7 @@ type MemberAcceptor = Acceptor & { syncedEpoch: number };
 type Page = Progress & SourceState;
 
 const PAIRED = 0x10000;
-/**
- * What a copy's clock shows before each step: higher than any round of a scenario, so a clock that is set back is seen.
- */
+/** The clock of a copy before each step. It exceeds every round of a scenario, so that a decrease can be detected. */
 const CLOCK = 1_000_000;
 
 export class Members {
@@ -63,7 +61,7 @@ export class Members {
     return this.#pages.at(page);
   }
 
-  /** The incarnation that the member holds, to be watched; -1: none, or not bound to anything. */
+  /** Returns the incarnation that the member holds, or -1 if there is none or it has no lifetime. */
   boundLife(state: number): number {
     const cell = this.at(state).keys.get(KEY)?.cell ?? null;
     return cell === null || !cell.live || cell.bind === null ? -1 : this.#words.life(cell);
@@ -101,7 +99,7 @@ export class Members {
     return { state: this.#keep(acceptor), reply: kept, accepted, isNew, violation };
   }
 
-  /** The state after the member observed that what the incarnation is bound to has ended. */
+  /** Returns the state after the member has observed the end of the incarnation's lifetime. */
   observe(state: number, life: number): number {
     const at = state * PAIRED + life;
     let after = this.#observations.get(at);
@@ -126,7 +124,7 @@ export class Members {
     return after;
   }
 
-  /** Whether the core would ever select this member as a source: it is tried first, before members that qualify. */
+  /** Whether the core would ever select this member as a source. The test offers it before members that qualify. */
   canServe(state: number, member: number, config: Config): boolean {
     const own = { id: memberName(member), syncedEpoch: this.at(state).syncedEpoch };
     return [config, config.prev as Config].some(({ members, syncEpoch }) => {
@@ -142,7 +140,7 @@ export class Members {
     return this.#pages.id(pageText(page), () => page);
   }
 
-  /** The state after the member has completed its state transfer from these pages; null if they are not enough. */
+  /** Returns the state after the member has completed its state transfer, or null if these pages are not enough. */
   merge(state: number, member: number, pages: readonly number[]): number | null {
     const config = this.at(state).config as Config;
     const sources = this.#cores.selectSources(
@@ -174,7 +172,7 @@ export class Members {
     return { ...acceptor, me, place, keys, clock: CLOCK };
   }
 
-  /** The clock is left out: it only shapes ballots, and those are the scenario's. */
+  /** Interns the acceptor without its clock. The clock only affects ballots, and the scenario defines those. */
   #keep(acceptor: MemberAcceptor): number {
     return this.#states.id(acceptorText(acceptor), () => ({ ...acceptor, clock: 0 }));
   }
@@ -193,18 +191,18 @@ function entryText(entry: Entry | undefined): string {
   if (entry === undefined) return 'unknown';
   const { promised: p, acceptedAt: ab, fast, cell, chosen, acceptedEpoch: ae, floorBefore: fl, seen } = entry;
   const held = `${fast ? 'fast ' : ''}${ballotText(ab)} ${cellText(cell)}${chosen ? ' chosen' : ''}`;
-  return `p ${ballotText(p)} ${held} ae ${ae} fl ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
+  return `promised ${ballotText(p)} accepted ${held} acceptedEpoch ${ae} floorBefore ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
 }
 
-/** What must never go down, and what holds of one entry by itself; null: all is well. */
+/** Checks that a step has kept the invariants of one acceptor, and returns the violation or null. */
 function describeRegress(before: Acceptor, after: Acceptor): string | null {
-  if (isLower(after.floor, before.floor)) return 'a floor went down';
-  if (after.epoch < before.epoch) return 'an epoch went down';
-  if (after.clock < CLOCK) return 'a clock went down';
+  if (isLower(after.floor, before.floor)) return 'the low-water mark of a member decreased';
+  if (after.epoch < before.epoch) return 'the epoch of a member decreased';
+  if (after.clock < CLOCK) return 'the clock of a member decreased';
   const [was, is] = [before.keys.get(KEY), after.keys.get(KEY)];
   if (is === undefined) return null;
-  if (was !== undefined && isLower(is.promised, was.promised)) return 'a promise went down';
+  if (was !== undefined && isLower(is.promised, was.promised)) return 'the promised ballot of a member decreased';
   if (compareBallots(is.acceptedAt, is.promised) > 0) return 'an acceptance is above the promise';
-  if (was === undefined && isLower(is.promised, before.floor)) return 'an entry was made below the floor';
+  if (was === undefined && isLower(is.promised, before.floor)) return 'an entry was created below the low-water mark';
   return null;
 }

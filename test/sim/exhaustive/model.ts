@@ -1,10 +1,13 @@
 /**
- * What may happen next in a state: a message that was ever sent arrives (again), an operation goes on with the replies
- * that came and with timeouts, a member observes the end of what it watches, and configurations are adopted and merged
- * (epochs.ts).
+ * Generates the successors of a state:
  *
- * Lost messages are those that never arrive. An operation's step that only sends is taken together with the first
- * arrival of what it sent: before that nobody can tell, and a call so late leaves the fewest excuses for the answers.
+ * - Any message that was ever sent arrives, possibly again. A lost message is one that never arrives.
+ * - An operation continues after replies or timeouts.
+ * - A member observes the end of a lifetime.
+ * - A member adopts a configuration or takes a step of a state transfer (epochs.ts).
+ *
+ * To reduce the number of states, a step that only sends is combined with the first arrival of its message. The step is
+ * invisible until then, and the latest possible call time gives the strictest linearizability check.
  */
 import { isLower } from '../../../kv/paxos/ballot.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
@@ -24,7 +27,7 @@ import type { ProposalStep } from './proposal-step.ts';
 import type { OperationPlan, Scope } from './scenario.ts';
 import type { MemberState, Shape, State } from './state.ts';
 
-/** Gets each next state; `violation` says what is wrong with it. */
+/** Receives each successor state, and its violation if it has one. */
 export type Emit = (text: string, violation: string | null) => void;
 
 export interface Arrival {
@@ -41,7 +44,7 @@ export class Model {
   readonly properties: Properties;
   readonly variant: Scope;
   readonly shape: Shape;
-  /** Set while a trace is told; a search has none. */
+  /** Set while a trace is being described, and null during the search. */
   narrator: Narrator | null = null;
   readonly #proposerOf: readonly number[];
   readonly #sharesProposer: readonly boolean[];
@@ -69,7 +72,7 @@ export class Model {
     return initialState(this.shape, acceptors);
   }
 
-  /** The text of a state; with a narrator, its members' names move along. */
+  /** Encodes a state in its canonical form. */
   encode(state: State): string {
     return join(encodeHead(state), state.members.map(encodeMember), this.#alike, null);
   }
@@ -87,7 +90,7 @@ export class Model {
     if (this.variant.configs.length > 1) expandEpochs(this, state);
   }
 
-  /** What the operation can do next, by itself. */
+  /** Emits the steps that the operation can take next. */
   #proceed(state: State, slot: number): void {
     const core = state.cores[slot] as number;
     if (core === ENDED) return;
@@ -112,7 +115,7 @@ export class Model {
     }
   }
 
-  /** The state in which the operation has been called. */
+  /** Returns the state after the operation has been called. */
   called(from: State, slot: number, life: number): State {
     const state = copyState(from);
     if (this.#plan(slot).kind !== 'collect') state.called[slot] = 1 + this.#answeredMask(from);
@@ -125,7 +128,7 @@ export class Model {
     return this.proposals.start(slot, this.#cacheOf(state, slot), config, life);
   }
 
-  /** The visible steps that an operation can take with what has come and with timeouts. */
+  /** Returns the visible steps that an operation can take after its waiting replies and timeouts. */
   goOn(state: State, slot: number): readonly ProposalStep[] {
     const marks = state.members.map((member) => member.marks[slot] as number);
     const replies = state.members.map((member) => member.replies[slot] as number[]);
@@ -136,7 +139,7 @@ export class Model {
     return state.caches[this.#proposerOf[slot] as number] as number;
   }
 
-  /** The incarnations whose end was observed, for an erase; -1 for all others. */
+  /** For an erase, returns the incarnations whose end was observed. For other operations, returns -1. */
   #aims(state: State, plan: OperationPlan): readonly number[] {
     if (plan.kind !== 'erase') return [-1];
     return [...new Set(state.members.flatMap((member) => member.observed))];
@@ -166,7 +169,7 @@ export class Model {
     this.narrator?.pop();
   }
 
-  /** The state after a visible step of an operation. */
+  /** Returns the state after a visible step of an operation. */
   taken(from: State, slot: number, step: ProposalStep): State {
     const state = copyState(from);
     state.cores[slot] = step.core;
@@ -185,17 +188,17 @@ export class Model {
     return state;
   }
 
-  /** A tombstone over a live cell has the observations of a quorum behind it, and they are true. */
+  /** Checks that an erase targets a lifetime that can end, and that a quorum has observed the end. */
   #judgeErase(state: State, life: number): string | null {
     const { creator } = this.words.lives.at(life);
     if (this.#plan(creator).mortal !== true)
-      return `an erase of what operation ${creator} created, which has not ended`;
+      return `the value of operation ${creator} was erased, although its lifetime has not ended`;
     const observers = state.members.filter((member) => member.observed.includes(life)).length;
     const { size } = this.variant.configs[0] as Config;
-    return observers >= quorumSize(size) ? null : `an erase was proposed on ${observers} observations`;
+    return observers >= quorumSize(size) ? null : `an erase was proposed with only ${observers} observations`;
   }
 
-  /** `isAlone`: nothing else of the state has changed since it was decoded. */
+  /** `isAlone` means that the state is unchanged since it was decoded, so only this member has to be encoded again. */
   #deliver(state: State, m: number, request: number, isAlone: boolean): void {
     const arrived = this.arrived(state, m, request);
     if (arrived === null) return;
@@ -216,8 +219,8 @@ export class Model {
   }
 
   /**
-   * What a request does to a member; null: nothing that matters. `chosen` is the whole state when that makes a cell
-   * chosen.
+   * Returns the effect of a request on a member, or null if it has no relevant effect. If a cell becomes chosen,
+   * `chosen` is the complete next state.
    */
   arrived(state: State, m: number, request: number): Arrival | null {
     const member = state.members[m] as MemberState;
@@ -244,7 +247,7 @@ export class Model {
         this.variant.forgets === true &&
         !isLower(this.properties.forgottenAt(state.sent), message.ballot)
       ) {
-        violation ??= 'a ballot was accepted at or below that of a tombstone that may be forgotten';
+        violation ??= 'a ballot was accepted at or below that of a tombstone that may have been purged';
       }
     }
     if (accepts) next.accepted = withNumber(member.accepted, step.accepted);
@@ -267,7 +270,7 @@ export class Model {
     return count >= (fast ? config.members.length : quorumSize(config.size));
   }
 
-  /** What the member holds now may end at any time, also when it does not hold it any more. */
+  /** Starts to watch the lifetime of the member's cell. It may end at any time, even after the cell is replaced. */
   #watch(member: MemberState): void {
     const life = this.members.boundLife(member.acceptor);
     if (life < 0 || this.#plan(this.words.lives.at(life).creator).mortal !== true) return;
@@ -285,8 +288,8 @@ export class Model {
   }
 
   /**
-   * The member saw the end of what the incarnation is bound to; null: the core has filed that already, or does not want
-   * it.
+   * Returns the state after the member has observed the end of the incarnation's lifetime, or null if the core ignores
+   * the observation or has already recorded it.
    */
   observed(state: State, m: number, life: number): State | null {
     const member = state.members[m] as MemberState;
@@ -297,7 +300,7 @@ export class Model {
     return changed;
   }
 
-  /** For epochs.ts: a member's state was changed otherwise than by a request. */
+  /** Emits a state in which a member has changed without a request. epochs.ts uses this. */
   give(state: State, tell: (narrator: Narrator) => string): void {
     const { narrator } = this;
     narrator?.push(() => tell(narrator));

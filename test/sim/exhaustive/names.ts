@@ -1,4 +1,4 @@
-/** Members of a search have numbers; a configuration uses the same string as name and as id. */
+/** Converts between member numbers and member names. A configuration uses the same string as the name and the id. */
 import type { Member } from '../../../kv/paxos/messages.ts';
 
 export function memberName(member: number): string {

@@ -1,4 +1,4 @@
-/** Tells the steps of a trace in words. Members keep their names A, B, C... although a search sorts them. */
+/** Describes the steps of a trace. Members keep their letters throughout, although the search reorders them. */
 import { ballotText } from './intern.ts';
 import { LEARNED, TIMEOUT } from './proposal-step.ts';
 import { NO_REPLY, replyText, requestText } from './words.ts';
@@ -11,7 +11,7 @@ export class Narrator {
   readonly #model: Model;
   readonly #names: readonly string[];
   readonly #told: (() => string)[] = [];
-  /** How the members of the state that was made last were sorted. */
+  /** The order into which the members of the last encoded state were sorted. */
   order: number[] = [];
 
   constructor(model: Model, names: readonly string[]) {
@@ -27,7 +27,7 @@ export class Narrator {
     this.#told.pop();
   }
 
-  /** The steps on the way to the state that is being given. */
+  /** Describes the steps that lead to the state that is being emitted. */
   lines(): string[] {
     return this.#told.map((tell) => tell()).filter((line) => line !== '');
   }
@@ -40,13 +40,13 @@ export class Narrator {
   delivery(m: number, request: number, step: MemberStep): string {
     const { slot, message } = this.#model.words.requests.at(request);
     const reply = step.reply === NO_REPLY ? '' : ` and replies ${replyText(this.#model.words.replies.at(step.reply))}`;
-    return `${this.#name(m)} gets ${this.#operation(slot)}'s ${requestText(message)}${reply}; it stands at ${this.#model.members.describe(step.state)}`;
+    return `${this.#name(m)} receives ${this.#operation(slot)}'s ${requestText(message)}${reply}; its state is now ${this.#model.members.describe(step.state)}`;
   }
 
   proposal(slot: number, step: ProposalStep): string {
     const { words } = this.#model;
     const parts = step.inputs.map(([m, reply]) => {
-      if (m === LEARNED) return `hearing of epoch ${reply}`;
+      if (m === LEARNED) return `learning of epoch ${reply}`;
       return m === TIMEOUT ? 'a timeout' : `${words.replies.at(reply).kind} of ${this.#name(m)}`;
     });
     const does: string[] = [];
@@ -63,7 +63,7 @@ export class Narrator {
 
   observation(m: number, life: number): string {
     const { ver } = this.#model.words.lives.at(life);
-    return `${this.#name(m)} observes the end of what ${ballotText(ver)} is bound to`;
+    return `${this.#name(m)} observes the end of the lifetime of ${ballotText(ver)}`;
   }
 
   adoption(m: number, config: Config): string {
@@ -75,7 +75,7 @@ export class Narrator {
   }
 
   merge(m: number): string {
-    return `${this.#name(m)} merges what it has read`;
+    return `${this.#name(m)} merges the pages of its sources`;
   }
 
   #operation(slot: number): string {

@@ -1,7 +1,4 @@
-/**
- * Operations of the cores as a search handles them: copied, compared as text, given their rounds, and what their
- * answers say.
- */
+/** Helpers that copy and serialize the operations of the cores, assign their rounds, and convert their outcomes. */
 import { sameBallot } from '../../../kv/paxos/ballot.ts';
 import { ballotText, cellText } from './intern.ts';
 import type { Change } from '../../../kv/paxos/change.ts';
@@ -17,7 +14,7 @@ export function isForget(effect: ProposerEffect): boolean {
   return effect.kind === 'hint' && effect.message.kind === 'forget';
 }
 
-/** The Accept that was just sent carries the operation's own change. */
+/** Whether the Accept that was just sent carries the operation's own change. */
 export function isOwn({ offer, ballot: b }: Operation): boolean {
   return offer !== null && sameBallot(offer.ballot, b);
 }
@@ -27,7 +24,7 @@ export function copyOperation(operation: Operation): Operation {
   return { ...operation, offers: [...offers], promises: [...promises], states: [...states] };
 }
 
-/** Appends the operation to the list of those that made the value; creates the list only if it may. */
+/** Returns a change that appends `slot` to the list. It creates a missing list only if `creates` is true. */
 export function appending(slot: number, creates: boolean): Change {
   return (cell) => {
     const isLive = cell !== null && cell.live;
@@ -86,7 +83,10 @@ function cellOrNone(cell: Cell | null): string {
   return cell === null ? '' : cellText(cell);
 }
 
-/** A clock that shows the planned round however far it is moved on. Gives how often it was. */
+/**
+ * Replaces the proposer's clock, so that its next ballot has the round `next` however far the proposer advances the
+ * clock. Returns a function that counts the advances.
+ */
 export function planClock(proposer: Proposer, next: number): () => number {
   let draws = 0;
   const get = (): number => next - 1 + draws;

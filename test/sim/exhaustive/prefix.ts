@@ -1,6 +1,6 @@
 /**
- * What has happened before a search begins: operations that ran one after the other while some members answered,
- * without loss or delay. Everything they sent may still arrive later, as anything sent may.
+ * Runs the prefix of a scenario, which is a fixed sequence of steps before the search begins. Every message that the
+ * prefix sends may also arrive later, during the search.
  */
 import { adoptTogether } from './epochs.ts';
 import { memberNames } from './narrator.ts';
@@ -12,21 +12,21 @@ import type { ProposalStep } from './proposal-step.ts';
 import type { PrefixStep, Variant } from './scenario.ts';
 import type { MemberState, State } from './state.ts';
 
-/** The text of the state in which the search begins. */
+/** Returns the encoded state in which the search begins. */
 export function runPrefix(model: Model): string {
   let state = model.initial();
   for (const step of model.variant.prefix ?? []) state = runStep(model, state, step);
   return model.encode(state);
 }
 
-/** What runs before the search, for people. */
+/** Describes the prefix for a trace. */
 export function describePrefix({ prefix = [], operations }: Variant): string[] {
   return prefix.map(({ members, does, operation = 0, steps, epoch }) => {
     const who = members.map((m) => memberNames(m + 1)[m]).join(', ');
     const what = `${String(operations[operation]?.kind)} ${operation}`;
-    if (does === 'observe') return `before: ${who} observe the end of what they watch`;
-    if (does === 'adopt') return `before: ${who} adopt epoch ${String(epoch)}, and merge`;
-    if (does === 'hints') return `before: ${who} get the hints of ${what}`;
+    if (does === 'observe') return `before: ${who} observe the end of the lifetimes that they watch`;
+    if (does === 'adopt') return `before: ${who} adopt epoch ${String(epoch)} and do their state transfers`;
+    if (does === 'hints') return `before: ${who} receive the hints of ${what}`;
     return `before: ${what} ${steps === undefined ? 'runs' : `takes ${steps} steps`} and reaches ${who}`;
   });
 }

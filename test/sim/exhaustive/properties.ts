@@ -1,6 +1,6 @@
 /**
- * What must hold in every state (PROTOCOL.md, 9): of the answers given so far and of the cells that are chosen.
- * Both judges are asked again and again about the same thing, so they remember their verdicts.
+ * Checks the invariants (PROTOCOL.md, 9) on the results and the chosen cells of a state. Many states share those, so
+ * the verdicts are cached.
  */
 import { compareBallots, isLower, sameBallot, ZERO } from '../../../kv/paxos/ballot.ts';
 import { historyOf } from '../../../kv/paxos/change.ts';
@@ -23,7 +23,7 @@ export class Properties {
     this.#words = words;
   }
 
-  /** What is wrong, or null. Asked after every answer and every newly chosen cell. */
+  /** Returns the violation, or null. The model calls this after every result and every newly chosen cell. */
   judge(state: State): string | null {
     const { called, answers, chosen, sent } = state;
     const forgotten = this.forgottenAt(sent);
@@ -36,7 +36,7 @@ export class Properties {
     return verdict;
   }
 
-  /** The highest tombstone that somebody may have forgotten; ZERO: none. */
+  /** Returns the ballot of the highest tombstone that a member may have purged, or ZERO. */
   forgottenAt(sent: readonly number[]): Ballot {
     let highest = ZERO;
     for (const request of sent) {
@@ -52,12 +52,13 @@ export class Properties {
 
   #judgeAnswers(state: State): string | null {
     const history = this.#history(state);
-    if (!isLinearizable(history)) return `the answers have no linear order:\n${describeHistory(history)}`;
+    if (!isLinearizable(history)) return `the history is not linearizable:\n${describeHistory(history)}`;
     return this.#judgeTokens(state);
   }
 
   /**
-   * The operations as intervals: only who answered before whom was called is known, and any times that say so will do.
+   * Builds a history for the linearizability check. A state records only which operations had ended before each call,
+   * so any timestamps in that order will do.
    */
   #history(state: State): HistoryOperation[] {
     const history: HistoryOperation[] = [];
@@ -94,7 +95,7 @@ export class Properties {
     return history;
   }
 
-  /** What was answered before another operation was called is not of a later incarnation than that one's. */
+  /** Checks that no operation returns an older incarnation than an operation that had ended before it was called. */
   #judgeTokens(state: State): string | null {
     for (let later = 0; later < state.called.length; later++) {
       const mask = (state.called[later] as number) - 1;
@@ -109,7 +110,7 @@ export class Properties {
     return null;
   }
 
-  /** All was lost between them. What was chosen before must not be done again all the same. */
+  /** Whether a reset lies between the two offers. Even then, no operation may be applied twice. */
   #startsAnew(earlier: Offer, later: Offer): boolean {
     return this.#variant.configs.some(({ resetEpoch }) => earlier.b.epoch < resetEpoch && resetEpoch <= later.b.epoch);
   }
@@ -143,14 +144,14 @@ export class Properties {
   }
 }
 
-/** The answer of an operation that is in a chosen cell: it must not say otherwise. */
+/** Checks that the result of an operation does not deny that the operation is part of a chosen cell. */
 function describeUntrue(slot: number, answer: Answer | null, ver: Ballot): string | null {
   if (answer === null || answer.kind === 'unknown' || answer.kind === 'applied') return null;
   if (answer.kind === 'ok' && answer.result?.includes(slot) === true) return null;
-  return `operation ${slot} answered that it did not take effect (${answer.kind}), but it did: ${ballotText(ver)}`;
+  return `operation ${slot} reported no effect (${answer.kind}), but it was applied in incarnation ${ballotText(ver)}`;
 }
 
-/** Chosen cells form one lineage: the later history has the earlier's newest change, or a forgetting lies between. */
+/** Checks that the later cell's history contains the earlier cell's newest change, unless a purge lies between them. */
 function describeBreak(earlier: Offer, later: Offer, forgotten: Ballot): string | null {
   const newest = historyOf(earlier.cell)[0];
   const history = historyOf(later.cell);
@@ -159,7 +160,7 @@ function describeBreak(earlier: Offer, later: Offer, forgotten: Ballot): string 
   if (newest === undefined || !isLower(later.cell.historyCut, newest)) return null;
   if (history.some((h) => sameBallot(h, newest))) return null;
   if (isAnew && history.every((h) => isLower(earlier.b, h))) return null;
-  return `not one lineage: ${shows}`;
+  return `the chosen cells do not form one lineage: ${shows}`;
 }
 
 function isDefinite(answer: Answer | null): boolean {

@@ -1,13 +1,10 @@
-/** A step of an operation that others can see: from one message or answer to the next. */
+/** A visible step of an operation, which leads from one sent message or result to the next. */
 
-/** Bits per member and operation: its promise was counted, its acceptance was counted. */
+/** Flags for each member and operation, which record that its promise or its acceptance was counted. */
 export const PROMISED = 1;
 export const ACCEPTED = 2;
 
-/**
- * What led to a step: the number of a member and its reply; or one of these, LEARNED with the epoch that the proposer
- * heard of.
- */
+/** One cause of a step: a member and its reply, `TIMEOUT`, or `LEARNED` and the epoch that the proposer has learned. */
 export type Input = readonly [number, number];
 export const TIMEOUT = -1;
 export const LEARNED = -2;
@@ -15,15 +12,14 @@ export const LEARNED = -2;
 export const UNSTARTED = 0;
 export const ENDED = 1;
 
-/** One visible step of an operation. */
 export interface ProposalStep {
   readonly core: number;
   readonly cache: number;
   readonly sent: readonly number[];
   readonly answer: number;
-  /** Which members' replies the operation has counted, by member. */
+  /** The `PROMISED` and `ACCEPTED` flags of each member. */
   readonly marks: readonly number[];
-  /** A tombstone of its own for this incarnation was proposed; -1: none. */
+  /** The incarnation that this step proposes to erase, or -1. */
   readonly erases: number;
   readonly violation: string | null;
   readonly inputs: readonly Input[];

@@ -1,10 +1,9 @@
 /**
- * The operations of a search as numbered states. Every step is the core's own, taken on a copy once per different
- * input.
+ * The operations of a search, as interned states. Each step runs the real core on a copy, once per distinct input.
  *
- * A step here goes from one thing that others can see (a message, an answer) to the next: which of the replies that
- * wait at the proposer came, in which order, and what timed out before, is tried out in all ways. Replies that changed
- * nothing others see go on waiting instead, as they may come right before the step that uses them.
+ * A step leads from one visible effect (a message or a result) to the next. It tries every subset and order of the
+ * waiting replies, and every timeout. Replies without a visible effect keep waiting, because they may as well arrive
+ * right before the step that uses them.
  */
 import { sameBallot } from '../../../kv/paxos/ballot.ts';
 import { PROPOSER_LIMITS } from '../../../kv/paxos/proposer-state.ts';
@@ -22,13 +21,13 @@ import type { OperationPlan, Scope } from './scenario.ts';
 import type { Words } from './words.ts';
 
 const NOTHING_PREPARED = 0;
-/** What the clock shows when the plan has no more rounds: a step that draws from it is not taken. */
+/** The round that stands in when the plan has no more rounds. A step that draws it is discarded. */
 const NO_MORE_ROUNDS = 1_000_000;
 const LATER_MS = 1e9;
 
 interface Held {
   readonly operation: Operation | null;
-  /** How many rounds were drawn, per epoch. */
+  /** The number of rounds that were drawn in each epoch. */
   readonly drawn: readonly number[];
 }
 
@@ -59,7 +58,7 @@ export class Proposals {
     this.#caches.id('', () => null);
   }
 
-  /** Whether the reply may still do something to the operation at the member's marks. */
+  /** Whether the reply can still affect the operation. `marks` records what was already counted from this member. */
   isUseful(core: number, marks: number, reply: number): boolean {
     const { operation } = this.#cells.at(core);
     if (operation === null) return false;
@@ -100,7 +99,7 @@ export class Proposals {
     return `${operation.phase} at ${ballotText(operation.ballot)}`;
   }
 
-  /** `life` is what an erase is for, else -1. */
+  /** Returns the first step of an operation. `life` is the incarnation that an erase targets, or -1. */
   start(slot: number, cache: number, config: Config, life: number): readonly ProposalStep[] {
     const at = `s${slot} ${cache} ${config.epoch} ${life}`;
     return this.#remember(at, () => {
@@ -132,7 +131,7 @@ export class Proposals {
     });
   }
 
-  /** All visible steps that these waiting replies (by member) and timeouts allow. */
+  /** Returns all visible steps that timeouts and the waiting replies of each member allow. */
   go(
     slot: number,
     core: number,
@@ -180,7 +179,7 @@ export class Proposals {
     return [...found.values()];
   }
 
-  /** Replies that may come next, or a timeout. Acceptances say nothing but themselves: they come in one order. */
+  /** Returns the replies that may arrive next, and a timeout. Acceptances carry no data, so only one order is tried. */
   #inputs({ operation, inputs }: Attempted, waiting: readonly number[][]): Input[] {
     const next: Input[] = [];
     let hasAccepted = false;
@@ -213,7 +212,7 @@ export class Proposals {
   }
 
   /**
-   * Takes a core step with the plan's next round on the clock. Null: it would draw a round that the plan does not have.
+   * Runs one step of the core with the plan's next round. Returns null if the step needs a round that the plan lacks.
    */
   #take(
     slot: number,
@@ -233,7 +232,7 @@ export class Proposals {
       if (next === NO_MORE_ROUNDS) return null;
       drawn[config.epoch - 1] = (drawn[config.epoch - 1] as number) + 1;
     }
-    // Another operation of the proposer drew later rounds already: its clock would not show this one any more.
+    // Another operation of this proposer has already drawn later rounds, so a real clock could not produce this one.
     if (operation.next !== null && operation.next.round < operation.ballot.round) return null;
     const isVisible = out.some((effect) => effect.kind === 'send' || effect.kind === 'answer' || isForget(effect));
     if (!isVisible && this.#keepCache(proposer) === cache) return { visible: null };
@@ -251,7 +250,7 @@ export class Proposals {
       if (effect.kind !== 'send' && !(effect.kind === 'hint' && this.#keepsHint(effect.message.kind))) continue;
       sent.push(this.#words.request(slot, effect.message));
       if (effect.message.kind !== 'accept' || !isOwn(operation)) continue;
-      if (!operation.isExposed) violation = 'an own change was sent by an operation that may still answer no_quorum';
+      if (!operation.isExposed) violation = 'an operation sent its change, but may still fail with no_quorum';
       if (operation.kind === 'erase') erases = operation.tag as number;
     }
     const marks = this.#marksOf(operation);
@@ -310,7 +309,7 @@ export class Proposals {
       ...PROPOSER_LIMITS,
       forgets: this.#variant.forgets === true,
       deliversOnce: this.#variant.once === true,
-      rereads: 0, // they change nothing, and would use up the attempts
+      rereads: 0, // Repeated reads change no state, and would use up the planned rounds.
     };
     const proposer = this.#cores.createProposer(this.#plan(slot).p, limits);
     proposer.config = config;
@@ -349,7 +348,9 @@ export class Proposals {
     return this.#caches.id(`${ballotText(prepared.next)} ${cellText(prepared.cell)}`, () => prepared);
   }
 
-  /** Without what cannot matter any more: who was counted is kept with the members, timing is not kept at all. */
+  /**
+   * Interns the operation without its timing and its counted replies. The states of the members record those replies.
+   */
   #keep({ operation, drawn }: Attempted): number {
     if (operation.phase === 'ended') return ENDED;
     const isOver = operation.phase === 'collecting';

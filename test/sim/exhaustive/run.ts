@@ -1,4 +1,4 @@
-/** Runs one scenario, all its variants one after the other, with or without a rule switched off. */
+/** Searches all variants of one scenario in sequence, with an optional negative control. */
 import { loadCores } from '../cores.ts';
 import { Model } from './model.ts';
 import { describePrefix, runPrefix } from './prefix.ts';
@@ -10,10 +10,10 @@ import type { Limits, SearchReport } from './search.ts';
 
 export interface ScenarioResult extends SearchReport {
   readonly scenario: string;
-  /** How many variants were searched whole, of how many. */
+  /** The number of variants. `complete` counts those that were searched completely. */
   readonly variants: number;
   readonly complete: number;
-  /** The variant in which the violation is. */
+  /** The name of the variant that has the violation, or null. */
   readonly violated: string | null;
   readonly seconds: number;
 }

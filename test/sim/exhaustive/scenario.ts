@@ -1,4 +1,4 @@
-/** What a search is given: members, operations with the rounds of their attempts, and what else may happen. */
+/** The types that define a search: its members, its operations with their rounds, and the events that are enabled. */
 import type { Step } from '../../../kv/membership/config.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
@@ -8,34 +8,31 @@ export type OperationKind = 'put' | 'change' | 'extend' | 'read' | 'erase' | 'co
 
 export interface OperationPlan {
   readonly kind: OperationKind;
-  /** The proposer. Operations of one proposer share what it has prepared, and may overlap. */
+  /** The proposer's id. Operations of one proposer share its prepared ballot, and may overlap. */
   readonly p: number;
   /**
-   * The rounds of its ballots and read ids in the order in which it draws them, one list per epoch: they bound its
-   * attempts. A change also draws one with each Accept, for the ballot that it asks promises for.
+   * The rounds of the operation's ballots and reads in the order in which it draws them, with one list per epoch. They
+   * limit the number of attempts. A change also draws one round with each Accept, for its next ballot.
    */
   readonly rounds: readonly (readonly number[])[];
-  /** Starts when these (by position) have ended. */
+  /** The indexes of the operations that must end before this operation starts. */
   readonly after?: readonly number[];
-  /** Not all members are connected when it starts: a put sends no fast value; a read prepares at once. */
+  /** Skips the fast path: a put sends no fast value, and a read starts with a Prepare. */
   readonly classic?: boolean;
-  /** What its value depends on may end, at any time. A bound value that never ends is bound too. */
+  /** With `mortal`, the value has a lifetime that may end at any time. With `bound`, its lifetime never ends. */
   readonly mortal?: boolean;
   readonly bound?: boolean;
 }
 
-/**
- * Done one after the other, before the search, by the steps of the cores: what one operation does while these members
- * answer.
- */
+/** One step of the prefix that runs before the search. By default, `operation` runs and only `members` receive it. */
 export interface PrefixStep {
   readonly members: readonly number[];
   readonly operation?: number;
-  /** It ends after its first visible steps: prepared, or prepared and accepted by the members, without an answer. */
+  /** Stops the operation after this many visible steps, such as sending its Prepare or its Accept. */
   readonly steps?: number;
   /**
-   * These members get the operation's hints and forgettings, or observe the end of what they watch, or adopt the epoch
-   * and merge.
+   * Selects another kind of step. The members receive the operation's hints and Forget requests, observe the end of the
+   * lifetimes that they watch, or adopt `epoch` and do their state transfers.
    */
   readonly does?: 'hints' | 'observe' | 'adopt';
   readonly epoch?: number;
@@ -44,41 +41,38 @@ export interface PrefixStep {
 export interface Scenario {
   readonly name: string;
   readonly about: string;
-  /** The short set that CI runs whole. */
+  /** Whether the scenario is small enough for the test suite to search it completely. */
   readonly isQuick: boolean;
-  /** Several searches when the ballots may be ordered in several ways; one after the other. */
+  /** Each variant is a separate search, usually with a different order of ballots. */
   readonly variants: readonly Variant[];
 }
 
 export interface Variant {
   readonly name: string;
-  /** The first configuration, and the steps from each to the next: decided in this order, each at any time. */
+  /** The first configuration. `steps` lead to the later ones, which are decided in order, each at any time. */
   readonly first: ClusterConfig;
   readonly steps?: readonly Step[];
   readonly operations: readonly OperationPlan[];
   readonly prefix?: readonly PrefixStep[];
-  /** Ranges [from, to) of members that may be exchanged for each other. */
+  /** Ranges [from, to) of interchangeable members, for the symmetry reduction. */
   readonly alike?: readonly (readonly [number, number])[];
-  /** Keys are forgotten when all members accepted the tombstone. */
+  /** Whether a key is purged after all members have accepted its tombstone. */
   readonly forgets?: boolean;
-  /** Members may learn that an acceptance is chosen. */
+  /** Whether members may learn that an acceptance is chosen. */
   readonly hints?: boolean;
-  /** Refusals reach the proposers; without, timeouts have the same effects. */
+  /** Whether refusals reach the proposers. Without refusals, timeouts have the same effects. */
   readonly nacks?: boolean;
-  /** A request arrives once or not at all, and the proposers rely on it. */
+  /** Whether a request arrives at most once, and the proposers rely on that. */
   readonly once?: boolean;
-  /** Of the cores: other constants. */
+  /** Patches that change constants of the cores. */
   readonly settings?: readonly Replacement[];
 }
 
-/**
- * A variant with the configurations that the cores make of its steps, and the rules around the cores that are switched
- * off.
- */
+/** A variant with the configurations that result from its steps, and the disabled rules outside the cores. */
 export interface Scope extends Variant {
   readonly configs: readonly Config[];
-  /** Requests arrive twice, whatever the proposers rely on. */
+  /** Requests may be duplicated even if the proposers rely on at-most-once delivery. */
   readonly arrivesTwice?: boolean;
-  /** Members give their state before they have adopted the configuration it is for. */
+  /** Members serve a state transfer before they have adopted its configuration. */
   readonly servesUnsealed?: boolean;
 }

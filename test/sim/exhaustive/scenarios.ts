@@ -1,7 +1,4 @@
-/**
- * The scopes that are searched in one configuration: who does what on how many members, and how often each operation
- * may try.
- */
+/** The quick scenarios with one configuration, and the list of all scenarios of the exhaustive checker. */
 import { createdAndEnded, everyOrder, count, founded, history, only, op } from './builders.ts';
 import { EPOCH_SCENARIOS } from './epoch-scenarios.ts';
 import { LONG_SCENARIOS } from './long-scenarios.ts';
@@ -80,7 +77,7 @@ const SETTLING: readonly Scenario[] = [
   ),
   quick(
     'settle-erase',
-    'a put that all members took, its erase and forgetting, and a settling read',
+    'a put that all members have accepted, its erase and purge, and a settling read',
     only([op('put', 1, [1], mortal), op('erase', 2, [2, 4]), op('settle', 3, [3])], {
       forgets: true,
       prefix: createdAndEnded(three),
@@ -108,7 +105,7 @@ const CHANGING: readonly Scenario[] = [
   ),
   quick(
     'extend-read',
-    'a put at two members, a change of what is there that begins again, and a read',
+    'a put at two members, a retried change of the existing value, and a read',
     only([op('put', 1, [1]), op('extend', 2, [2, 3, 4]), op('read', 3, [6], { classic: true })], {
       prefix: [{ operation: 0, members: [0, 1], steps: 1 }],
     }),
@@ -143,7 +140,7 @@ const ENDING: readonly Scenario[] = [
   ),
   quick(
     'erase-retry',
-    'a put that all members took without its knowing, its erase, and its second attempt',
+    'an accepted put whose replies were lost, its erase, and its second attempt',
     only([op('put', 1, [1, 4], mortal), op('erase', 2, [2])], {
       prefix: [
         { operation: 0, members: three, steps: 1 },
@@ -153,7 +150,7 @@ const ENDING: readonly Scenario[] = [
   ),
   quick(
     'erase-retry-short-history',
-    'the same, with one ballot of history and with two',
+    'the retry of an erased put, with a history of one ballot and of two',
     [1, 2].flatMap((kept) =>
       only([op('put', 1, [1, 4], mortal), op('erase', 2, [2])], {
         name: `K${kept}`,
@@ -170,7 +167,7 @@ const ENDING: readonly Scenario[] = [
 const FORGETTING: readonly Scenario[] = [
   quick(
     'forget-retry',
-    'a put that all members took without its knowing, its erase and forgetting, and its second attempt',
+    'an accepted put whose replies were lost, its erase and purge, and its second attempt',
     only([op('put', 1, [1, 4], mortal), op('erase', 2, [2])], {
       forgets: true,
       prefix: [
@@ -181,7 +178,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'erase-forget-change',
-    'an erase and forgetting, and a change',
+    'an erase and purge, and a change',
     only([op('put', 1, [1], mortal), op('erase', 2, [2]), op('change', 3, [3, 4])], {
       forgets: true,
       prefix: createdAndEnded(three),
@@ -189,7 +186,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'forget-promised',
-    'all members hold a tombstone and may forget it, while two puts begin',
+    'all members hold a tombstone and may purge it, while two puts begin',
     only([op('collect', 1, [1]), op('put', 2, [3], { classic: true }), op('put', 3, [2])], {
       forgets: true,
       prefix: [{ operation: 0, members: three }],
@@ -197,7 +194,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'two-lives',
-    'the forgetting of one life is late, while the next is erased and read',
+    'the purge of one incarnation is delayed, while the next incarnation is erased and read',
     only(
       [op('collect', 1, [1]), op('put', 2, [2], mortal), op('erase', 3, [3]), op('read', 4, [4], { classic: true })],
       {
@@ -212,7 +209,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'late-end',
-    'the end of a life that was erased and forgotten is told late, to members that hold the next one',
+    'members hold a new incarnation, and observe the end of a purged incarnation late',
     only(
       [
         op('put', 1, [1], mortal),
@@ -233,7 +230,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'late-fast-value',
-    'a put whose fast value is late, while another put is erased and forgotten',
+    'a put whose fast value is late, while another put is erased and purged',
     only([op('put', 1, [9, 10]), op('put', 2, [1], mortal), op('erase', 3, [2])], {
       forgets: true,
       prefix: [
@@ -244,7 +241,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'forget-read',
-    'a value that all members know to be chosen, its erase and forgetting, and a plain read after the erase',
+    'a value that all members know to be chosen, its erase and purge, and a plain read after the erase',
     only([op('put', 1, [1], { ...mortal, classic: true }), op('erase', 2, [2]), op('read', 3, [3], { after: [1] })], {
       forgets: true,
       hints: true,
@@ -257,7 +254,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'refusals',
-    'a put that hears refusals, where requests arrive once, its erase and forgetting, on one member and on two',
+    'a refused put, its erase and purge, with at-most-once delivery on one member and on two',
     [1, 2].flatMap((members) =>
       only([op('put', 1, [1, 5], mortal), op('erase', 2, [3])], {
         name: String(members),
@@ -270,7 +267,7 @@ const FORGETTING: readonly Scenario[] = [
   ),
   quick(
     'four-members',
-    'four members hold a tombstone and may forget it, while a put begins and a read follows',
+    'four members hold a tombstone and may purge it, while a put begins and a read follows',
     only([op('collect', 1, [1]), op('put', 2, [2]), op('read', 3, [3], { after: [1], classic: true })], {
       first: founded(4),
       forgets: true,
@@ -289,7 +286,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...LONG_SCENARIOS,
 ];
 
-/** Those of that name, or `quick`, `long` or `all` of them. */
+/** Returns the scenario with this name, or the group `quick`, `long` or `all`. */
 export function findScenarios(name: string): readonly Scenario[] {
   if (name === 'all') return SCENARIOS;
   if (name === 'quick' || name === 'long') return SCENARIOS.filter(({ isQuick }) => isQuick === (name === 'quick'));

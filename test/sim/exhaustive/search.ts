@@ -1,6 +1,6 @@
 /**
- * Breadth-first search of all states of a model, so that the first violation is reached in the fewest steps. Texts of
- * states are kept for two levels only; a trace is found again by replaying which successor each state was.
+ * Searches all states of a model breadth first, so that the first violation has the shortest trace. Only two levels of
+ * encoded states are kept. A trace is rebuilt by replaying the index of each successor.
  */
 import { memberNames, Narrator } from './narrator.ts';
 import { Visited } from './visited.ts';
@@ -9,7 +9,8 @@ import type { Model } from './model.ts';
 export interface Limits {
   readonly statesMax: number;
   /**
-   * Asked between batches of states: true ends the search with what it has covered. Awaited, so signals get through.
+   * Called between batches of states. Returning true stops the search. It is awaited, so it can yield to signal
+   * handlers.
    */
   readonly mustStop: (progress: SearchReport) => boolean | Promise<boolean>;
 }
@@ -17,9 +18,9 @@ export interface Limits {
 export interface SearchReport {
   readonly states: number;
   readonly transitions: number;
-  /** Steps to the states that are farthest away. */
+  /** The number of steps to the most distant states. */
   readonly depth: number;
-  /** Every state was found and expanded. */
+  /** Whether every reachable state was expanded. */
   readonly isComplete: boolean;
   readonly violation: string | null;
   /** The steps to the violation, one line each. */

@@ -1,36 +1,38 @@
 /**
- * One state of a search, and its text: numbers, one code unit each. First what belongs to no member, then a block for
- * each member. Members that are alike are sorted by their blocks, so that states that differ only in their names are
- * one state.
+ * One state of a search, and its encoding as a string with one code unit per number. The string has a shared head,
+ * followed by one block per member. Interchangeable members are sorted by their blocks, so states that differ only in
+ * the names of members are equal.
  *
- * The acceptances in a block are those of cells that are not chosen yet; `chosen` lists the others. Messages are never
- * taken out: `sent` only grows, and a reply waits until the operation has no more use for it.
+ * A block lists only the acceptances of cells that are not chosen yet, and `chosen` lists the chosen cells. `sent` only
+ * grows, and a reply is kept until its operation can no longer use it.
  */
 
 export interface MemberState {
   acceptor: number;
-  /** Per operation: what of this member's replies was counted, and the replies that may still come. */
+  /** For each operation, the flags for this member's counted replies, and the replies that may still arrive. */
   readonly marks: number[];
   readonly replies: number[][];
-  /** Offers that it accepted, ever. */
+  /** The offers that the member has accepted and that are not chosen yet. */
   accepted: number[];
-  /** Incarnations that it held and watched, and those whose end it observed. */
+  /** The incarnations that the member has held and watches. `observed` lists those whose end it has observed. */
   watched: number[];
   observed: number[];
-  /** What it has read from the sources of its state transfer. */
+  /** The pages that the member has read from the sources of its state transfer. */
   pages: number[];
-  /** Requests that it got, where each arrives once. */
+  /** The requests that the member has received. They are tracked only with at-most-once delivery. */
   got: number[];
 }
 
 export interface State {
-  /** Per operation: those answered before it was called, as bits, plus 1; 0: not called. */
+  /**
+   * For each operation, 0 if it was not called, or else 1 plus the bit mask of the operations that had ended before.
+   */
   readonly called: number[];
   readonly answers: number[];
-  /** The incarnation that an erase is for, plus 1. */
+  /** For each erase, 1 plus the incarnation that it targets. */
   readonly aims: number[];
   readonly cores: number[];
-  /** Per proposer. */
+  /** The prepared ballot of each proposer. */
   readonly caches: number[];
   chosen: number[];
   sent: number[];
@@ -79,7 +81,7 @@ export function copyState(state: State): State {
   };
 }
 
-/** The lists are replaced, never changed. */
+/** Copies a member. The sorted lists are shared, because they are replaced instead of mutated. */
 export function copyMember(member: MemberState): MemberState {
   return { ...member, marks: [...member.marks], replies: [...member.replies] };
 }
@@ -141,7 +143,9 @@ export function decode(text: string, shape: Shape): Decoded {
   return { state: { called, answers, aims, cores, caches, chosen, sent, members }, head, blocks };
 }
 
-/** Sorts the blocks of members that are alike. With `order`, the members' numbers are moved along. */
+/**
+ * Sorts the blocks of interchangeable members and joins all parts. If `order` is given, it is permuted in the same way.
+ */
 export function join(
   head: string,
   blocks: string[],
@@ -159,7 +163,7 @@ export function join(
   return head + blocks.join('');
 }
 
-/** The sorted list with the number in it. */
+/** Returns the sorted list with the number added, without mutating the list. */
 export function withNumber(list: number[], number: number): number[] {
   if (list.includes(number)) return list;
   const at = list.findIndex((other) => other > number);

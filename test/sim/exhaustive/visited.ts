@@ -1,6 +1,6 @@
 /**
- * The states that were found, by 64 bits of their text each: two in ten million being taken for one has a chance of
- * about one in half a million. Beside them, for traces, which state each was found from and as which of its successors.
+ * The set of visited states, stored as 64-bit hashes. Among ten million states, the chance of a collision is about 1 in
+ * 370,000. For traces, the set also stores each state's parent and its index among that parent's successors.
  */
 const FIRST_CAPACITY = 1 << 16;
 
@@ -11,7 +11,7 @@ export class Visited {
   #ordinals: Uint16Array = new Uint16Array(FIRST_CAPACITY);
   count = 0;
 
-  /** True when the text is new: then it has the number `count - 1`. */
+  /** Returns true if the state is new. Its number is then `count - 1`. */
   add(text: string, parent: number, ordinal: number): boolean {
     const [high, low] = this.#hash(text);
     let at = low % this.#capacity;

@@ -1,6 +1,4 @@
-/**
- * What is said and offered in one search, numbered: requests, replies without their sender, cells at ballots, answers.
- */
+/** The tables that intern the requests, replies, offers, incarnations and results of one search. */
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { ballotText, cellText, Interner } from './intern.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
@@ -9,7 +7,7 @@ import type { Value } from '../linearizable.ts';
 
 export interface Request {
   readonly message: RegisterRequest;
-  /** The operation that sent it: replies go there. */
+  /** The index of the operation that sent the request and receives its replies. */
   readonly slot: number;
 }
 
@@ -20,7 +18,7 @@ export interface Offer {
   readonly cell: Cell;
 }
 
-/** An incarnation of the key that somebody observed the end of. */
+/** An incarnation of the key. */
 export interface Life {
   readonly ver: Ballot;
   /** The operation that created it. */
@@ -29,9 +27,9 @@ export interface Life {
 
 export interface Answer {
   readonly kind: Outcome['kind'];
-  /** `undefined`: the answer does not tell. */
+  /** Undefined if the outcome has no result. */
   readonly result: Value | undefined;
-  /** The incarnation that the answer is about. */
+  /** The incarnation that the result refers to. */
   readonly ver: Ballot | null;
 }
 
@@ -39,11 +37,11 @@ export const NO_REPLY = -1;
 
 export class Words {
   readonly requests: Interner<Request> = new Interner('requests');
-  /** `from` and `clock` are 0: the sender is known by where the reply is kept, and clocks follow the scenario. */
+  /** `from` and `clock` are 0, because a reply is stored with its sender and the scenario defines the rounds. */
   readonly replies: Interner<RegisterReply> = new Interner('replies');
   readonly offers: Interner<Offer> = new Interner('offers');
   readonly lives: Interner<Life> = new Interner('incarnations');
-  /** Number 0 is: no answer yet. */
+  /** The number 0 means that the operation has no result yet. */
   readonly answers: Interner<Answer | null> = new Interner('answers');
 
   constructor() {
@@ -95,7 +93,7 @@ export function replyText(m: RegisterReply): string {
   const head = `${m.kind} ${ballotText(m.ballot)} e${m.epoch}`;
   if (m.kind !== 'promise' && m.kind !== 'state') return head;
   const held = `${head} holding ${m.fast ? 'fast ' : ''}${ballotText(m.acceptedAt)} ${cellText(m.cell)}`;
-  const marks = `${m.chosen ? ' chosen' : ''} ae ${m.acceptedEpoch} fl ${ballotText(m.floorBefore)}`;
+  const marks = `${m.chosen ? ' chosen' : ''} acceptedEpoch ${m.acceptedEpoch} floorBefore ${ballotText(m.floorBefore)}`;
   if (m.kind === 'state') return `${held}${marks}`;
   return `${held}${marks}${m.seen === null ? '' : ` seen ${ballotText(m.seen)}`}`;
 }

@@ -42,7 +42,7 @@ export class SimulatedPostgres {
     };
   }
 
-  /** A request is still executed after its sender has given up or died. */
+  /** A request is still executed after its sender has timed out or crashed. */
   #exchange(life: Life, exchange: Exchange, own: (prefix: string) => void): Promise<Reply> {
     const world = this.#world;
     return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** The simulated database is only as good as its likeness to the real one. */
+/** Compares the simulated tables with a real Postgres server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import pg from 'pg';
@@ -12,7 +12,7 @@ const KEYS = ['a', 'a\0', 'ab', 'a\xff', 'b', "b'%"];
 /** The counter starts so far ahead that neither clock matters. */
 const START = 2 ** 52;
 
-/** Most parts are valid, and some are stale or out of order. */
+/** Draws an exchange. Most of its parts are valid, and some are stale or out of order. */
 function drawExchange(random: Random, tables: Tables): Exchange {
   const writer = random.pick(['w1', 'w2']);
   const empty = { writer, reset: null, batch: null, reads: [], page: null, feed: null };

@@ -1,6 +1,6 @@
 /**
- * What the SQL of kv/backends/postgres/sql.ts does to one namespace, in memory. tables.int.test.ts compares the two. It
- * does not leave out large values.
+ * An in-memory model of the SQL in kv/backends/postgres/sql.ts, for one namespace. Unlike the SQL, it does not omit
+ * large values. tables.int.test.ts compares the two.
  */
 import {
   RETENTION,
@@ -23,7 +23,7 @@ export class Tables {
   generation = 0;
   readonly #writers = new Map<string, { batch: number; counter: number; versions: number[] }>();
 
-  /** The transaction of an exchange. `clock` is in microseconds. */
+  /** Runs the transaction of an exchange. `clock` is in microseconds. */
   commit({ writer, reset, batch }: Exchange, clock: number): void {
     if (this.generation === 0 && (batch ?? reset) !== null) this.counter = this.generation = clock;
     if (reset !== null) this.counter = Math.max(this.counter, reset.counterMin, clock) + 1;
@@ -32,7 +32,7 @@ export class Tables {
     if (batch !== null) this.#apply(writer, batch, clock);
   }
 
-  /** The query that follows it. */
+  /** Runs the query that follows the transaction. */
   select({ writer, batch, reads, page, feed }: Exchange): Reply {
     const { batch: lastBatch = 0, versions = [] } = this.#writers.get(writer) ?? {};
     const rejected = (batch?.writes ?? []).filter((_, i) => !versions[i]).map(({ key }) => key);

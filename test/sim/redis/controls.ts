@@ -24,7 +24,7 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'survey.hasQuorum ?',
     "survey.hasQuorum && survey.withRole('restarted').length === 0 ?",
   ]),
-  control('follows-foreign', 'one wrong URL does not lead to another Redis store', 'wrong-urls', [
+  control('follows-foreign', 'an instance with one wrong URL does not join another Redis store', 'wrong-urls', [
     'plan',
     '.length > seeds.length / 2',
     '.length > 0',
@@ -34,7 +34,7 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'used.length > 0',
     'false',
   ]),
-  control('sweeps-one', 'the sweep goes through all Redis servers', 'restarts', [
+  control('sweeps-one', 'garbage collection covers all Redis servers', 'restarts', [
     'garbage',
     'of acceptors)',
     'of acceptors.slice(0, 1))',

@@ -1,6 +1,6 @@
 /**
- * What happens to the servers, the network and the instances. Most faults wait until some script has run, because
- * random times would rarely hit the moment between two steps.
+ * Injects faults into the Redis servers, the network and the instances. Most faults wait until some script has run,
+ * because random times would rarely hit the moment between two steps.
  */
 import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
@@ -55,7 +55,7 @@ export function drawFaults(random: Random, kinds: readonly FaultKind[], busyMs: 
 
 export class Faults {
   readonly counts = { restarts: 0, losses: 0, added: 0, removed: 0 };
-  /** No further fault begins. Those in progress end by themselves. */
+  /** Once this is set, no further fault begins. The faults in progress end by themselves. */
   isHealed = false;
   readonly #world: RedisWorld;
   readonly #invariants: Invariants;
@@ -146,7 +146,7 @@ export class Faults {
     }
   }
 
-  /** Follows the rules for operators in docs/operations/redis.md. */
+  /** Whether the fault is within the rules for operators in docs/operations/redis.md. */
   #isAllowed(kind: FaultKind, address: string): boolean {
     const invariants = this.#invariants;
     const { addresses } = invariants;
@@ -185,7 +185,7 @@ export class Faults {
     if (kind === 'add') return;
     // The operator updates the option, and shuts the server down.
     const { addresses } = this.#invariants;
-    if (addresses.includes(address)) return world.fail(`${address} was reported as removed`);
+    if (addresses.includes(address)) return world.fail(`${address} was reported as removed, but is still a member`);
     world.urls = addresses.length >= 3 ? addresses : [...addresses, address];
     if (world.random.chance(0.5)) this.#stop(address, 0);
   }

@@ -1,4 +1,4 @@
-/** Reads the membership from the servers' data, and checks what must hold after every step. */
+/** Reads the membership from the servers' data, and checks its invariants after every step. */
 import { NEXT_CONFIG_KEY } from '../../../kv/backends/redis/config.ts';
 import { decodeEntry } from '../../../kv/backends/redis/encoding.ts';
 import type { Config, Member } from '../../../kv/paxos/messages.ts';
@@ -43,7 +43,7 @@ export class Invariants {
     return hashOf(this.#world.serverAt(address));
   }
 
-  /** It is complete in the newest configuration, and has accepted no successor of it. */
+  /** Whether the server is complete in the newest configuration, and has accepted no successor of it. */
   isSettled(address: string): boolean {
     const { config } = this;
     const member = config?.members.find(({ name }) => name === address);
@@ -102,7 +102,7 @@ export class Invariants {
     this.#onRestartedEmpty();
   }
 
-  /** PROTOCOL.md, 9.7. */
+  /** Checks that at most r - 1 complete members lack an acknowledged write (PROTOCOL.md, 9.7). */
   #checkCopies(): void {
     const { config } = this;
     if (config === undefined) return;

@@ -30,7 +30,7 @@ export class Link {
     this.delayedUntilMs[direction] = Math.max(this.delayedUntilMs[direction], this.world.nowMs + forMs);
   }
 
-  /** The instance notices after `noticeMs`, and cannot connect for `forMs`. */
+  /** Breaks all connections. The instance notices after `noticeMs`, and cannot reconnect for `forMs`. */
   break(noticeMs: number, forMs: number): void {
     this.downUntilMs = Math.max(this.downUntilMs, this.world.nowMs + forMs);
     for (const connection of this.connections) connection.break(noticeMs);

@@ -1,12 +1,12 @@
-/** The scripts that a Redis server is sent, run by a Lua in this process, with the little of Redis that they use. */
+/** Runs the backend's Lua scripts in this process with fengari, and provides `redis.call` to them. */
 import { createRequire } from 'node:module';
 
-/** As Redis has its replies: null is `false` in a script. */
+/** A Redis reply. Null becomes `false` in a script. */
 export type Value = string | number | null | readonly Value[];
 
 type State = object;
 
-/** What is used of fengari, which has no types: the C API of Lua. */
+/** The parts of Lua's C API that this file uses. fengari has no type declarations. */
 interface Fengari {
   readonly lualib: { luaL_openlibs(L: State): void };
   readonly lauxlib: { luaL_newstate(): State; luaL_loadstring(L: State, text: Uint8Array): number };
@@ -39,7 +39,7 @@ type Call = (args: readonly string[]) => Value;
 const L = lauxlib.luaL_newstate();
 const compiled: Set<string> = new Set();
 let call: Call;
-/** What a command of the running script has thrown: it ends the script, and is the script's answer. */
+/** The error that a command of the running script has thrown. It aborts the script and becomes its reply. */
 let refusal: unknown;
 
 lualib.luaL_openlibs(L);
@@ -47,7 +47,10 @@ define('CALL', (args) => call(args));
 compile('PRELUDE', 'redis = { call = CALL }');
 run('PRELUDE');
 
-/** `name` stands for the text. Throws what one of its commands throws; what they did before that stays. */
+/**
+ * Runs a script, which is compiled once per `name`. If a command throws, this rethrows the error, and the effects of
+ * the earlier commands remain.
+ */
 export function runScript(
   name: string,
   text: string,
@@ -63,7 +66,8 @@ export function runScript(
 }
 
 function compile(name: string, text: string): void {
-  if (lauxlib.luaL_loadstring(L, Buffer.from(text)) !== 0) throw new Error(`no script: ${String(read(L, -1))}`);
+  if (lauxlib.luaL_loadstring(L, Buffer.from(text)) !== 0)
+    throw new Error(`Cannot compile the Lua script: ${String(read(L, -1))}`);
   lua.lua_setglobal(L, Buffer.from(name));
   compiled.add(name);
 }

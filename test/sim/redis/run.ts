@@ -56,7 +56,8 @@ class Run {
     this.world = world;
     this.#mayStop = mayStop;
     this.invariants = new Invariants(world, () => {
-      if (!mayStop && this.workload.counts.answered > 0) world.fail('the store restarted empty without need');
+      if (!mayStop && this.workload.counts.answered > 0)
+        world.fail('the store restarted empty, although its servers still had the data');
       this.workload.onRestartedEmpty();
     });
     this.workload = new Workload(world, this.invariants);
@@ -70,14 +71,14 @@ class Run {
     for (const call of calls) world.clockwork.after(call.atMs, () => void workload.call(call));
     await world.run(busyMs);
     this.faults.isHealed = true;
-    await this.#until(() => workload.isIdle, 'operations do not end');
+    await this.#until(() => workload.isIdle, 'operations did not finish after healing');
     if (this.#mayStop) await world.run(HEAL_MS, () => this.#isSettled());
     if (this.#mayStop && !this.#isSettled()) return workload.finish();
-    await this.#until(() => this.#isSettled(), 'the servers do not all vote');
+    await this.#until(() => this.#isSettled(), 'not all servers vote after healing');
     workload.readEverything();
-    await this.#until(() => workload.isIdle, 'operations do not end');
+    await this.#until(() => workload.isIdle, 'operations did not finish after healing');
     workload.finish();
-    await this.#until(() => this.#isSettled() && !this.#hasGarbage(), 'garbage is not purged');
+    await this.#until(() => this.#isSettled() && !this.#hasGarbage(), 'garbage was not purged after healing');
     const before = invariants.counts.configurations;
     await world.run(QUIET_MS);
     if (invariants.counts.configurations > before + 2) throw new Violation('the configuration keeps changing');

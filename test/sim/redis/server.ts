@@ -8,7 +8,7 @@ import { runScript, type Value } from './lua.ts';
 
 type Hash = Map<string, string>;
 
-/** The hashes in its append-only file. */
+/** The hashes in a server's append-only file. */
 export type Files = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
 const SETTINGS: Readonly<Record<string, string>> = {
@@ -24,7 +24,7 @@ const PAGES = 3;
 export class SimulatedRedis {
   run = '';
   isUp = false;
-  /** As when its disk is full. */
+  /** Whether the server refuses writes, as it does when its disk is full. */
   isRefusing = false;
   readonly subscribers: Set<(message: string) => void> = new Set();
   readonly #random: Random;
@@ -57,7 +57,7 @@ export class SimulatedRedis {
     this.#texts.clear();
   }
 
-  /** Throws what Redis answers as an error. */
+  /** Runs a command. An error reply is thrown. */
   execute([command = '', key = '', ...args]: readonly string[]): Value {
     if (this.isRefusing && WRITES.includes(command)) throw new Error('MISCONF Errors writing to the AOF file');
     switch (command) {
@@ -116,7 +116,7 @@ export class SimulatedRedis {
     }
   }
 
-  /** Each run has an order of its own. */
+  /** Returns one page of a scan. The order of the fields changes with every restart of the server. */
   #scan(hash: Hash, page: number): Value {
     const isIn = (field: string): boolean => streamOf(0, this.run + field).below(PAGES) === page;
     return [String((page + 1) % PAGES), [...hash].filter(([field]) => isIn(field)).flat()];

@@ -94,7 +94,8 @@ export class Workload {
       if (kind === 'erase' && !hasErased) Object.assign(operation, { kind: 'read' });
       this.#history.answer(operation, hasErased ? undefined : value);
       if (current === null || counts.bootstraps !== bootstraps || bootstraps > 1) return;
-      if (isWritten && current.version <= before) this.#world.fail(`version ${current.version} followed ${before}`);
+      if (isWritten && current.version <= before)
+        this.#world.fail(`the version of ${key} went from ${before} to ${current.version}`);
       this.#creators.set(key, value?.[0] ?? -1);
       acknowledged.set(key, Math.max(current.version, acknowledged.get(key) ?? 0));
     } catch (error) {

@@ -19,7 +19,7 @@ export interface Instance extends Machine {
   life: Life | null;
   /** Null while the instance starts or is down. */
   backend: RedisBackend | null;
-  /** By address. */
+  /** The link to each server, by address. */
   readonly links: Map<string, Link>;
 }
 
@@ -32,7 +32,7 @@ export class RedisWorld {
   readonly random: Random;
   readonly latencyMs: readonly [least: number, most: number];
   readonly instances: readonly Instance[];
-  /** By address. It includes servers that were removed or not added yet. */
+  /** All servers by address, including those that were removed or not added yet. */
   readonly servers: Map<string, SimulatedRedis> = new Map();
   /** Called after a server has run a script. */
   readonly listeners: Set<ScriptListener> = new Set();
@@ -137,7 +137,7 @@ export class RedisWorld {
   }
 }
 
-/** Leaves out the zeros that give numbers their width. */
+/** Formats a value for a trace, without the zeros that pad its numbers. */
 function shorten(value: Value): string {
   return JSON.stringify(value).replace(/0{4,}/g, '.');
 }
