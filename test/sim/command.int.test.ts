@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { CLUSTER_CONTROLS } from './cluster/controls.ts';
 import { CONTROLS } from './controls/index.ts';
 import { SCENARIOS } from './scenarios.ts';
 
@@ -25,7 +26,7 @@ describe('the simulator CLI', () => {
     assert.equal(code, 0);
     for (const { name } of SCENARIOS) assert.ok(out.includes(name), name);
     const controls = run('--controls').out;
-    for (const { name } of CONTROLS) assert.ok(controls.includes(name), name);
+    for (const { name } of [...CONTROLS, ...CLUSTER_CONTROLS]) assert.ok(controls.includes(name), name);
   });
 
   it('records and replays a run, and reports the first event that differs', () => {

@@ -7,6 +7,7 @@
  * - `directed/` runs handwritten schedules, and `exhaustive/` visits every state of small scenarios.
  * - `controls/` disables rules of the protocol, to show that these checks detect the resulting bugs.
  */
+import { CLUSTER_CONTROLS } from './cluster/controls.ts';
 import { CONTROLS } from './controls/index.ts';
 import { scriptFor } from './directed/index.ts';
 import { COMMANDS, findScenarios, SCENARIOS } from './scenarios.ts';
@@ -56,8 +57,13 @@ function list(options: SimOptions): number {
 }
 
 function listControls(options: SimOptions): number {
+  const clusterControls = CLUSTER_CONTROLS.map((control): Control => {
+    const { name, rule, scenario, seedsMax, seedFrom = 1 } = control;
+    return { name, rule, seeds: { scenario, most: seedFrom - 1 + seedsMax }, replacements: [] };
+  });
+  const controls = [...CONTROLS, ...clusterControls];
   if (options.json) {
-    const list = CONTROLS.map(({ name, rule, seeds = null }) => ({
+    const list = controls.map(({ name, rule, seeds = null }) => ({
       name,
       rule,
       seeds,
@@ -65,7 +71,7 @@ function listControls(options: SimOptions): number {
     }));
     return say(JSON.stringify(list));
   }
-  return say(CONTROLS.map(describeControl).join('\n'));
+  return say(controls.map(describeControl).join('\n'));
 }
 
 function describeControl({ name, rule, seeds }: Control): string {
