@@ -21,7 +21,7 @@ export interface Offer {
 /** An incarnation of the key. */
 export interface Life {
   readonly ver: Ballot;
-  /** The operation that created it. */
+  /** The index of the operation that created the incarnation. */
   readonly creator: number;
 }
 
