@@ -1,14 +1,17 @@
 /**
- * One member's acceptor for all keys: a table, and one step per request (PROTOCOL.md, 3.1 to 3.5).
+ * The acceptor of one member: a table of all keys, and a pure step function for each request (PROTOCOL.md, 3.1 to 3.5).
+ * The _shell_ is the caller that performs the returned effects.
  *
- * - The epoch is checked before every rule; a member that is not active neither votes nor refuses.
- * - What is promised, `floor`, `clock` and `epoch` never go down; nothing is accepted above the promise; a fast value
- *   is never taken over an acceptance.
- * - A durable acceptor's promise, acceptance or forgetting leaves only inside the `then` of a `persist`: the
- *   shell performs `then` when the record is synced. It encodes the record before the next step, as the entry
- *   in it is the live one.
- * - A `watch` asks the shell to monitor what the cell is bound to, and to report the end with `observe`
- *   (lifetimes.ts). Something that has ended already is reported at once.
+ * Invariants:
+ *
+ * - The epoch is checked before any other rule. A member that is not active neither votes nor sends a Nack.
+ * - Promises, the low-water mark, the clock and the epoch never decrease. No acceptance is above the promise, and a
+ *   fast cell never replaces an acceptance.
+ * - A durable acceptor reveals a promise, an acceptance or a purge only in the `then` of a `persist` effect, which the
+ *   shell performs after it has synced the record. The record refers to the mutable entry, so the shell must encode it
+ *   before the next step.
+ * - A `watch` effect asks the shell to monitor the cell's lifetime and to report its end with `observe` (lifetimes.ts).
+ *   If the lifetime has already ended, the shell reports that immediately.
  */
 import { isLower, isZero, maxBallot, maxFloor, sameBallot, ZERO } from './ballot.ts';
 import { NOTHING_HELD } from './change.ts';
@@ -34,19 +37,21 @@ export interface Acceptor {
   readonly me: Member;
   readonly isDurable: boolean;
   config: Config | null;
-  /** Place of `me` in the configuration's M, or -1. */
+  /** The index of `me` in `config.members`, or -1 if it is not a member. */
   place: number;
   epoch: number;
-  /** It votes in this epoch. */
+  /** Whether this member votes in the current epoch. */
   active: boolean;
-  /** It has finished every state transfer that the configuration requires (transfer.ts). */
+  /** Whether this member has finished every state transfer that the configuration requires (transfer.ts). */
   isComplete: boolean;
+  /** The low-water mark. Lower ballots are refused for keys that are not in the table (2.3). */
   floor: Ballot;
+  /** The highest round that this acceptor has seen. */
   clock: number;
   readonly keys: Entries;
 }
 
-/** What a durable member must have stored. `entry` null: the key is dropped, together with the raised floor. */
+/** A record that a durable member must store: the new entry of a key, or a purge with the raised low-water mark. */
 export type StoredRecord =
   | { readonly kind: 'entry'; readonly key: Key; readonly entry: Entry }
   | { readonly kind: 'forgotten'; readonly key: Key; readonly floor: Ballot };
@@ -54,16 +59,16 @@ export type StoredRecord =
 export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly message: RegisterReply }
   | { readonly kind: 'persist'; readonly record: StoredRecord; readonly then: readonly AcceptorEffect[] }
-  /** Monitor what this cell depends on, instead of what the key's cell before depended on (none: not bound). */
+  /** Monitor the lifetime of `cell`, if it has one, and stop monitoring the previous lifetime `before`. */
   | { readonly kind: 'watch'; readonly key: Key; readonly cell: Cell; readonly before: Bind | null }
-  /** For the learner: this cell is known to be chosen at `acceptedAt`. */
+  /** Tells the learner that this cell is known to be chosen at `acceptedAt`. */
   | { readonly kind: 'learned'; readonly key: Key; readonly acceptedAt: Ballot; readonly cell: Cell }
-  /** For the learner and for watches: the key is not in the table any more. */
+  /** Tells the learner and the watches that the key was removed from the table. */
   | { readonly kind: 'forgotten'; readonly key: Key }
-  /** Ask this node's proposer to erase the key if it still has that lifetime, after the delay of lifetimes.ts. */
+  /** Ask this node's proposer to erase the key if it still has this lifetime, after `eraseDelayMs`. */
   | { readonly kind: 'eraseSoon'; readonly key: Key; readonly life: Ballot };
 
-/** A blank acceptor: it knows no configuration and does not vote before it has adopted one. */
+/** Creates an acceptor without a configuration. It does not vote until it has adopted one. */
 export function createAcceptor(me: Member, isDurable: boolean, keys: Entries = new PlainEntries()): Acceptor {
   return {
     me,
@@ -79,8 +84,10 @@ export function createAcceptor(me: Member, isDurable: boolean, keys: Entries = n
   };
 }
 
-/** Handles one request. What is to be done, the reply included, is appended to `effects`. */
+/** Handles one request, and appends the reply and all other effects to `effects`. */
 export function stepAcceptor(acceptor: Acceptor, message: RegisterRequest, effects: AcceptorEffect[]): void {
+  // Without this check: D copies from B and C for epoch 2, A and B then choose X in epoch 1, and the new quorum of C
+  // and D lacks X (3.1).
   if (message.epoch !== acceptor.epoch || !acceptor.active) {
     refuse(acceptor, message, effects);
     return;
@@ -117,7 +124,8 @@ function refuse(acceptor: Acceptor, message: RegisterRequest, effects: AcceptorE
 
 function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): void {
   if (m.ballot.round > acceptor.clock) acceptor.clock = m.ballot.round;
-  // A removed member alone has accepted Z, all remaining members take Y fast, and a state transfer then puts Z over Y.
+  // An incomplete member takes no fast cell (7.6). Otherwise: C alone accepts Z and is removed, all remaining members
+  // accept Y as a fast cell, which chooses it, and a state transfer from C then replaces Y with Z.
   const fast = acceptor.isComplete ? m.fast : null;
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
@@ -129,7 +137,7 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   }
   if (isLower(m.ballot, known.promised) || m.ballot.round < lowestRound(known, m))
     return nack(acceptor, m.ballot, known.promised, effects);
-  // Only promised so far, and for less: a fast value is still fine. Over an acceptance never.
+  // A lower promise does not prevent a fast acceptance, but any earlier acceptance does (3.3).
   if (fast !== null && isZero(known.acceptedAt) && isLower(known.promised, m.ballot)) {
     take(acceptor, known, m.ballot, m.ballot, true, fast);
     watch(m.key, null, fast, effects);
@@ -140,9 +148,12 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
 }
 
 /**
- * Versions are rounds, and must increase (3.18). A higher ballot is not enough for that: it may be of a later epoch
- * with a lower round, or of another proposer with the same round. A put never changes a fast cell, so two puts that
- * collide may share a round. Otherwise they would refuse each other, and both would have to start again.
+ * Returns the lowest round that a Prepare needs for this entry. Versions are rounds and must increase (3.18), which a
+ * higher ballot does not ensure: X is chosen at round 101, and a new proposer then changes the key at round 1 of the
+ * next epoch, or at round 101 with a higher proposer number.
+ *
+ * A put never changes a fast cell, so two colliding puts may share a round. Otherwise each would get the other refused,
+ * and both would have to retry.
  */
 function lowestRound({ acceptedAt, fast, floorBefore }: Entry, m: Prepare): number {
   return Math.max(floorBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));
@@ -153,11 +164,14 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
   if (promised.round > acceptor.clock) acceptor.clock = promised.round;
   let entry = acceptor.keys.get(m.key);
   if (entry === undefined) {
+    // Without this check, a delayed Accept would bring back a value that was erased and purged (6.3).
     if (isLower(m.ballot, acceptor.floor)) return nack(acceptor, m.ballot, acceptor.floor, effects);
     entry = createEntry(acceptor, promised, m.ballot, false, m.cell);
     acceptor.keys.set(m.key, entry);
     watch(m.key, null, m.cell, effects);
   } else if (holdsAlready(acceptor, entry, m.ballot)) {
+    // The reply also promises `next` (3.4). Otherwise: this member inherits X before the Accept of X arrives, helps
+    // to choose Z at a ballot below `next`, and the next change of X's proposer overwrites Z without having seen it.
     entry.acceptedEpoch = acceptor.epoch;
     entry.promised = maxBallot(entry.promised, promised);
   } else {
@@ -171,10 +185,11 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
 }
 
 /**
- * Whether an Accept repeats what the entry holds, from an earlier copy of the message or from a state transfer.
+ * Whether an Accept repeats the acceptance that the entry has from a duplicate message or from a state transfer.
  *
- * An inherited cell must not pass a higher promise: the member promises P and reports nothing, a transfer brings the
- * cell of a lower ballot B, and the late Accept of B would then make it chosen although the proposer of P missed it.
+ * An inherited cell must not bypass a higher promise (7.6). Otherwise: the member promises P and reports no acceptance,
+ * a state transfer brings the cell of a lower ballot B, and the delayed Accept of B makes that cell chosen although the
+ * proposer of P has not seen it.
  */
 function holdsAlready(acceptor: Acceptor, entry: Entry, ballot: Ballot): boolean {
   if (entry.fast || !sameBallot(entry.acceptedAt, ballot)) return false;
@@ -212,12 +227,16 @@ function onChosen(acceptor: Acceptor, m: Chosen, effects: AcceptorEffect[]): voi
   effects.push({ kind: 'learned', key: m.key, acceptedAt: entry.acceptedAt, cell: entry.cell as Cell });
 }
 
-/** Drops exactly the tombstone that all members accepted, unless anything newer was promised since. */
+/** Purges exactly the tombstone that all members accepted, unless a higher ballot was promised since (6.2). */
 function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): void {
-  // A state transfer reads X from another member, X is erased and purged here, and the transfer then brings X back.
+  // An incomplete member purges nothing (7.6). Otherwise: a state transfer reads X from another member, X is erased and
+  // purged here, and the state transfer then brings X back.
   if (!acceptor.isComplete) return;
   const entry = acceptor.keys.get(m.key);
   if (entry === undefined || entry.fast || entry.cell === null || entry.cell.live) return;
+  // Without the first check: a delayed request purges a later tombstone at A and B, and C, which missed that tombstone,
+  // brings its value back. Without the second: A and B promise ballot 4, purge the key with that promise, and accept Y
+  // as a fast cell at ballot 3 together with C. Y is chosen, and the proposer of ballot 4 overwrites it.
   if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt)) return;
   acceptor.floor = maxFloor(acceptor.floor, m.floor);
   acceptor.clock = Math.max(acceptor.clock, m.floor.round);
@@ -230,7 +249,7 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   }
 }
 
-/** Without a cell it has only promised. */
+/** Creates the entry of a previously unknown key. If `cell` is null, the entry records only a promise. */
 function createEntry(acceptor: Acceptor, promised: Ballot, at: Ballot, fast: boolean, cell: Cell | null): Entry {
   return {
     promised,
@@ -251,7 +270,7 @@ function take(acceptor: Acceptor, entry: Entry, promised: Ballot, acceptedAt: Ba
   entry.cell = cell;
   entry.chosen = false;
   entry.acceptedEpoch = acceptor.epoch;
-  // The observation of an earlier lifetime is no longer needed. If that lifetime comes back, it is watched again.
+  // The observation of an earlier lifetime is no longer needed. If that lifetime returns, it is monitored again.
   if (entry.seen !== null && cell.live && isLower(entry.seen, cell.bind?.life ?? cell.created)) entry.seen = null;
 }
 
@@ -264,7 +283,7 @@ function watch(key: Key, before: Cell | null, cell: Cell, effects: AcceptorEffec
 function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: AcceptorEffect[]): void {
   const { place: from, epoch, clock } = acceptor;
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen } = entry;
-  // A fast cell that was inherited must not count as taken before the state transfer is over either (see `onPrepare`).
+  // An incomplete member never replies `taken`, even if it has inherited the fast cell (7.6, see `onPrepare`).
   const message: RegisterReply =
     fast && sameBallot(acceptedAt, m.ballot) && acceptor.isComplete
       ? { kind: 'taken', from, epoch, ballot: m.ballot, clock }
@@ -285,7 +304,7 @@ function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: Acceptor
   replyDurably(acceptor, m.key, entry, message, effects);
 }
 
-/** A refusal promises nothing, so it needs no sync. */
+/** Refuses a ballot. A refusal promises nothing, so it needs no sync. */
 function nack(acceptor: Acceptor, b: Ballot, promised: Ballot, effects: AcceptorEffect[]): void {
   const { place: from, epoch, clock, floor } = acceptor;
   effects.push({ kind: 'reply', message: { kind: 'nack', from, epoch, ballot: b, clock, promised, floor } });

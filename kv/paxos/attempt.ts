@@ -1,7 +1,7 @@
 /**
- * The course of one attempt: Prepare with or without a fast value (or a plain read), the replies of a quorum, the
- * decision, the Accept, and how it ends: with an answer, or with a back-off before the next attempt. The invariants are
- * those of `proposer.ts`, which brings replies, time and connections here.
+ * The steps of one attempt: a Prepare (or a plain read), the replies of a quorum, the decision and the Accept. An
+ * attempt ends with an answer, or with a backoff before the next attempt. `proposer.ts` passes replies, time and
+ * connection changes to these functions, and states their invariants.
  */
 import { floorAbove, ZERO } from './ballot.ts';
 import { isForgettable, makeCell } from './change.ts';
@@ -14,19 +14,19 @@ import type { Operation } from './operation.ts';
 import type { Ballot, Cell, Config, Key, RegisterRequest, Report } from './messages.ts';
 import type { Prepared, Proposer, ProposerEffects } from './proposer-state.ts';
 
-/** Rounds that a retry leaves out at most, as a power of two. */
+/** A retry advances the round by at most 2 to the power of this number. */
 const JUMP_MAX = 10;
-/** How often the back-off doubles: enough for some dozens of proposers that want the same key at once. */
+/** The backoff doubles at most this many times, which is enough for a few dozen proposers on one key. */
 const DOUBLINGS_MAX = 6;
-/** Of a back-off that follows no attempt, and so does not grow. */
+/** The minimum base of the backoff when no attempt could be made. Such a backoff does not grow. */
 const IDLE_BASE_MS = 10;
 
-/** Are enough members connected for an attempt, without these? */
+/** Whether a quorum is connected, not counting the members in the bit mask `without`. */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
   return config !== null && countBits(connected & ~without) >= quorumSize(config.size);
 }
 
-/** Begins the next attempt of an operation, or ends it for want of members. */
+/** Starts the next attempt of an operation. Without a quorum, the operation backs off or ends with `no_quorum`. */
 export function attempt(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = proposer.config;
   proposer.running.delete(operation.ballot.round);
@@ -38,7 +38,8 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
     return backOff(proposer, operation, nowMs, out, IDLE_BASE_MS);
   }
   const isFirst = operation.attempts === 0;
-  // Those who do not vote say so at once, while each attempt in vain costs the others a write: one asks for all.
+  // Inactive members reply immediately, but each futile attempt costs the active members a write. While too many
+  // members are inactive, all operations therefore share one retry per `inactiveMs` (3.15).
   if (!hasQuorum(proposer, proposer.idle)) {
     if (!isFirst && nowMs < proposer.idleUntilMs) return backOff(proposer, operation, nowMs, out, IDLE_BASE_MS);
     proposer.idleUntilMs = nowMs + proposer.limits.idleMs;
@@ -57,33 +58,38 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
     return void out.push({ kind: 'send', to: proposer.connected, message });
   }
   const all = (1 << config.members.length) - 1;
+  // A retry offers no fast cell (3.10). Otherwise: the first attempt is chosen but its replies are lost, the key is
+  // erased and purged, and all members accept the retry's fast cell, which creates the key a second time.
   if (isFirst && operation.kind === 'put' && (proposer.connected & all) === all) offerFast(operation);
   operation.phase = 'preparing';
   const { key, fastCell: fast } = operation;
-  // the promises asked for here are above the one that a change would have begun with
+  // This Prepare supersedes the cached next ballot of the key, which is lower (3.16).
   proposer.cache.delete(key);
   const message: RegisterRequest = { kind: 'prepare', epoch: config.epoch, key, ballot: b, fast };
   out.push({ kind: 'send', to: proposer.connected, message });
 }
 
-/** A quorum has answered: take its time, and bound the wait for the others. */
+/** Updates the round-trip estimate when a quorum has replied, and limits the wait for the other members. */
 function waitForSlowest(proposer: Proposer, operation: Operation, nowMs: number): void {
   const { slowMsMin, slowMsMax } = proposer.limits;
   proposer.roundTripMs += (nowMs - operation.sentAtMs - proposer.roundTripMs) / 8;
   operation.wakeAtMs = nowMs + Math.min(slowMsMax, Math.max(slowMsMin, 3 * proposer.roundTripMs));
 }
 
-/** Whether a quorum has promised, or has answered the plain read. */
+/** Whether a quorum has promised the ballot or replied to the plain read. */
 export function isAnswered({ answered, config }: Operation): boolean {
   return config !== null && countBits(answered) >= quorumSize(config.size);
 }
 
-/** How many members' answers to the present attempt may still come. */
+/** Returns the number of replies to the current attempt that may still arrive. */
 function expectedCount(proposer: Proposer, operation: Operation): number {
   const silent = proposer.connected & ~proposer.idle & ~operation.refused & ~operation.answered;
   return Math.max(0, countBits(silent) - operation.elsewhereCount);
 }
 
+/**
+ * Ends an operation with this outcome. If it leaves promises on a key without a value, they are reported as garbage.
+ */
 export function answer(proposer: Proposer, operation: Operation, outcome: Outcome, out: ProposerEffects): void {
   const isUnwritten = operation.phase === 'preparing' && operation.kind !== 'collect';
   const isEmpty = outcome.kind === 'ok' && isForgettable(outcome.cell);
@@ -93,15 +99,15 @@ export function answer(proposer: Proposer, operation: Operation, outcome: Outcom
 }
 
 /**
- * Retries jump ahead, further each time: whoever changes the key again and again raises the promised ballot while a
- * Prepare is on its way, and one that comes just above the last it heard of would never arrive in time.
+ * Returns a new ballot. Each retry skips more rounds (3.15): a proposer that keeps changing the key raises the promised
+ * ballot while this Prepare is in flight, so a ballot just above the last known one would always be too low.
  */
 function nextBallot(proposer: Proposer, config: Config, attempts: number): Ballot {
   proposer.clock += attempts === 1 ? 1 : 2 ** Math.min(attempts, JUMP_MAX);
   return { epoch: config.epoch, round: proposer.clock, proposer: proposer.number };
 }
 
-/** Takes it out: a ballot is used once, whether its attempt succeeds or not. */
+/** Removes and returns the key's cached next ballot. A ballot is used only once, even if its attempt fails. */
 function takePrepared(proposer: Proposer, key: Key): Prepared | null {
   const prepared = proposer.cache.get(key) ?? null;
   proposer.cache.delete(key);
@@ -116,7 +122,10 @@ function offerFast(operation: Operation): void {
   operation.isExposed = true;
 }
 
-/** A quorum promised this ballot with the Accept before: no Prepare. A kept cell is written, never just answered. */
+/**
+ * Skips the Prepare, because a quorum promised this ballot with the previous Accept (3.16). The cached cell may be
+ * stale, so it is sent in an Accept even if the change leaves it as it is.
+ */
 function changeAtOnce(proposer: Proposer, operation: Operation, cell: Cell, nowMs: number, out: ProposerEffects): void {
   const { draft, result } = operation.change(cell, operation.ballot);
   const next = draft === null ? cell : makeCell(draft, cell, operation.ballot, operation.systemMs);
@@ -127,8 +136,10 @@ function changeAtOnce(proposer: Proposer, operation: Operation, cell: Cell, nowM
 export function onPromise(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const { fastCell: fast, key, ballot: b } = operation;
+  // A fast cell needs all members (3.7). Otherwise: A, B and C purge a tombstone and accept X as a fast cell, D still
+  // has the tombstone, and the next quorum with D prefers that classic acceptance to X.
   if (fast !== null && operation.okCount === config.members.length) {
-    // an Accept that is under way to them makes a classic acceptance of the fast one: the hint names what is there
+    // If the Accept was already sent, it turns the fast acceptances into classic ones, so the hint must name those.
     const isFast = operation.phase === 'preparing';
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot: b, fast: isFast } });
     const { result } = operation.change(null, b);
@@ -144,7 +155,7 @@ function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, 
   if (isAnswered(operation) && !worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
 }
 
-/** After each reply to a plain read: answer if they agree; when no more are to come, it goes on. */
+/** Handles a reply to a plain read. Answers if the replies settle the value, and retries if no more can arrive. */
 export function onState(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const config = operation.config as Config;
   const decision = decideRead(operation.states, config);
@@ -157,7 +168,7 @@ export function onState(proposer: Proposer, operation: Operation, nowMs: number,
   if (countBits(operation.answered) === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
 }
 
-/** Whether the members that have not answered could still save a round trip, or complete the evidence. */
+/** Whether the missing replies could still complete a fast round, or a quorum of observations for an erase. */
 function worthWaiting(proposer: Proposer, operation: Operation): boolean {
   const rest = expectedCount(proposer, operation);
   if (rest === 0) return false;
@@ -174,7 +185,7 @@ function carryOut(proposer: Proposer, operation: Operation, nowMs: number, out: 
   else write(proposer, operation, decision.cell, decision.own, decision.outcome, nowMs, out);
 }
 
-/** What the members that answered hold: those that took the fast cell hold that. */
+/** Returns the promises so far, with an equivalent report for each member that replied `taken`. */
 function promisesOf({ promises, okCount, fastCell, ballot: b }: Operation): readonly Report[] {
   if (okCount === 0) return promises;
   const taken: Report = {
@@ -222,19 +233,21 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
     if (next !== null) rememberPrepared(proposer, key, { next, cell: cell as Cell });
     answer(proposer, operation, operation.outcome as Outcome, out);
     if (!proposer.limits.forgets || next !== null || !isForgettable(cell)) return;
-    if (countBits(proposer.connected | operation.accepted) < config.members.length) return; // it would wait in vain
+    // A purge needs every member (6.1).
+    if (countBits(proposer.connected | operation.accepted) < config.members.length) return;
     operation.phase = 'collecting';
     proposer.running.set(b.round, operation);
   }
   if (operation.phase === 'accepting' && operation.isPrepared && operation.refused !== 0)
     return onOvertaken(proposer, operation, nowMs, out);
+  // A purge needs all members (6.1). Otherwise a member that missed the tombstone would bring the old value back.
   if (operation.phase === 'collecting' && countBits(operation.accepted) === config.members.length) {
     leave(proposer, operation);
     out.push({ kind: 'hint', message: { kind: 'forget', epoch: config.epoch, key, ballot: b, floor: floorAbove(b) } });
   }
 }
 
-/** A member will not vote for this attempt: it nacked, or cannot vote in this epoch. */
+/** Handles a member that will not vote for this attempt, because it sent a Nack or is inactive in this epoch. */
 export function onRefused(
   proposer: Proposer,
   operation: Operation,
@@ -251,8 +264,9 @@ export function onRefused(
 }
 
 /**
- * Somebody else prepared the key meanwhile: the ordinary way, at once when all have said whether they took this one. If
- * none did it can be forgotten (`keepOffer`).
+ * Handles the refusal of an Accept at a cached ballot, typically because another proposer has prepared the key. The
+ * operation falls back to a Prepare once every connected member has replied, because its offer can be discarded if all
+ * of them refused it (`keepOffer`).
  */
 function onOvertaken(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
@@ -261,14 +275,15 @@ function onOvertaken(proposer: Proposer, operation: Operation, nowMs: number, ou
   attempt(proposer, operation, nowMs, out);
 }
 
-/** Fewer members can still answer: go on with what is there, or end the attempt when it cannot succeed. */
+/** Handles a drop in the number of possible replies. Continues with the replies so far, or ends a hopeless attempt. */
 export function onFewer(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const { phase } = operation;
   if (phase !== 'reading' && phase !== 'preparing' && phase !== 'accepting') return;
   const voted = phase === 'accepting' ? operation.accepted : operation.answered;
   const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.elsewhereCount;
   if (reachable < quorumSize((operation.config as Config).size)) {
-    // when the others refuse a fast cell too, it can be forgotten (`keepOffer`); they may take some times as long
+    // If the remaining members refuse the fast cell too, the offer can be discarded (`keepOffer`). Wait for them, and
+    // allow them several times as long as this reply took.
     const { fastCell, refused, answered, sentAtMs, wakeAtMs } = operation;
     const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && reachable > 0;
     if (mayBeDead) operation.wakeAtMs = Math.min(wakeAtMs, nowMs + proposer.limits.slowMsMax + 4 * (nowMs - sentAtMs));
@@ -277,21 +292,22 @@ export function onFewer(proposer: Proposer, operation: Operation, nowMs: number,
   else if (phase === 'reading') onState(proposer, operation, nowMs, out);
 }
 
+/** Continues an operation whose `wakeAtMs` has come. */
 export function wake(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const { phase, attempts } = operation;
   if (phase === 'collecting') return leave(proposer, operation);
-  // who has read again in vain backs off before he prepares
+  // A plain read is repeated immediately, but the last one is followed by a backoff before the Prepare (4.3).
   const goesOn = phase === 'waiting' || (phase === 'reading' && attempts <= Math.max(1, proposer.limits.rereads));
   if (goesOn) return attempt(proposer, operation, nowMs, out);
   if (phase === 'preparing' && isAnswered(operation)) return carryOut(proposer, operation, nowMs, out);
   backOff(proposer, operation, nowMs, out);
 }
 
-/** Ends the attempt without an answer; the next one follows after a random time. */
+/** Ends the attempt without an answer, and schedules the next attempt after a random delay. */
 function backOff(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects, fromMs = 0): void {
   const { backOffMsMax, slowMsMin } = proposer.limits;
   const baseMs = Math.max(proposer.roundTripMs, slowMsMin, fromMs);
-  // The loser of a fast collision waits until the winner's cell has been accepted, so as to find it.
+  // The loser of a fast collision waits until the winner's cell has been accepted, so that its retry finds that cell.
   const lostFast = operation.fastCell !== null && operation.refused !== 0;
   const leastMs = lostFast ? baseMs : 0;
   const mostMs = lostFast
@@ -305,10 +321,12 @@ function backOff(proposer: Proposer, operation: Operation, nowMs: number, out: P
 }
 
 /**
- * The ballot at which an own change was offered is kept for good: its cell may still be accepted anywhere. Except when
- * every member that got it refused it: their promises and floors only grow, and the transport brings no second copy of
- * what they took before. Otherwise the first put of a node whose clock is behind a floor could not tell what became of
- * it, nor a change at a ballot that was promised long ago.
+ * Records the attempt's offer for the rest of the operation (3.12). Otherwise: the offer is chosen, the replies are
+ * lost, and the retry applies the change a second time.
+ *
+ * The offer is discarded if every member that received it refused it. Promises and low-water marks only rise, and the
+ * transport delivers no duplicates, so no member has accepted it or ever will. Without this exception, a first put
+ * below the low-water mark, or a change at a stale cached ballot, could end as `unknown` (3.13).
  */
 export function keepOffer(operation: Operation): void {
   const { offer, phase, isPrepared, nackCount, config } = operation;
@@ -325,7 +343,7 @@ export function leave(proposer: Proposer, operation: Operation): void {
 function rememberPrepared(proposer: Proposer, key: Key, prepared: Prepared): void {
   const { cache, limits } = proposer;
   if (cache.size >= limits.cachedKeysMax) {
-    // many at once: the way to the oldest leads over all that were deleted before it
+    // Evict a tenth at once, because each new iteration of a Map must skip the entries that were deleted before.
     for (const oldest of cache.keys()) if (cache.delete(oldest) && cache.size < limits.cachedKeysMax * 0.9) break;
   }
   cache.set(key, prepared);

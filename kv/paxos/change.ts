@@ -1,29 +1,29 @@
 /**
- * What an operation does to a cell, as data and pure functions.
+ * Change functions, which describe what an operation does to a cell, and the history that a cell keeps of its changes.
  *
- * A change sees the present cell (null: nothing was ever chosen; a tombstone: erased) and the ballot of the
- * attempt, and either keeps the cell or gives a draft of the next one. It may be called several times for one
- * operation, must not throw, and must not keep or change the cell.
+ * A change function receives the current cell (null if none was chosen, a tombstone if the key was erased) and the
+ * ballot of the attempt. It either keeps the cell or returns a draft of the next one. It may be called several times
+ * for one operation. It must not throw, and must not retain or modify the cell.
  */
 import { isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
 import type { Ballot, Bind, Cell, Guard, Holding, Lifetime } from './messages.ts';
 
-/** How many ballots of changes a cell remembers. Fewer is safe too: more retries end in `unknown`. */
+/** The number of ballots in a cell's history. A smaller number is also safe, but more retries end as `unknown`. */
 export const HISTORY_MAX = 16;
 
-/** The next cell without what the protocol adds (version and history). */
+/** The next cell, without the version and history that the protocol adds. */
 export interface Draft {
   readonly live: boolean;
-  /** Only what creates a key says whether it is write-once. */
+  /** Whether the key is write-once. Only the draft that creates the key determines this. */
   readonly once?: boolean;
   readonly value: unknown;
-  /** The cell's own bind goes on; another lifetime begins with this change. Null in a tombstone. */
+  /** A `Bind` continues the cell's lifetime, and a `Lifetime` starts a new one. Null for none, and in a tombstone. */
   readonly bind: Bind | Lifetime | null;
-  /** Without it the key keeps the one that it has; null: none any more. */
+  /** Undefined keeps the key's fencing record, and null removes it. */
   readonly guard?: Guard | null;
 }
 
-/** `draft` null: keep the cell as it is. */
+/** The result of a change function. If `draft` is null, the cell stays as it is. */
 export interface Changed {
   readonly draft: Draft | null;
   readonly result: unknown;
@@ -41,7 +41,7 @@ export const EMPTY: Cell = {
   historyCut: ZERO,
 };
 
-/** What a member says of a key that it knows nothing of. */
+/** What a member reports for a key that is not in its table. */
 export const NOTHING_HELD: Holding = {
   acceptedAt: ZERO,
   fast: false,
@@ -54,44 +54,49 @@ export const NOTHING_HELD: Holding = {
 const KEPT: Changed = { draft: null, result: undefined };
 export const TOMBSTONE: Draft = { live: false, value: null, bind: null };
 const FORGETTABLE: Draft = { ...TOMBSTONE, guard: null };
-/** How long a key that has ended remembers its guard. */
+/** How long a deleted key keeps its fencing record (10.7). */
 const GUARD_MS = 24 * 60 * 60 * 1000;
 const UNBOUND: Lifetime = { pid: null, node: null, key: null, until: null };
 
-/** Creates when nothing is there; otherwise what is there stays, and is the result. */
+/** Creates a write-once value if the key has no value. The result is the value that the key has afterwards. */
 export function putChange(value: unknown, bind: Lifetime | null): Change {
   const created: Changed = { draft: { live: true, once: true, value, bind }, result: value };
   return (cell) => (cell !== null && cell.live ? { draft: null, result: cell.value } : created);
 }
 
-/** Keeps whatever is there; the answer's cell is what was read. */
+/** Keeps the cell. The cell in the operation's outcome is the cell that was read. */
 export const readChange: Change = () => KEPT;
 
 /**
- * Turns a cell with the lifetime `life` into a tombstone; another one stays. Gated by observations (decide.ts). What
- * ends in a tombstone is the time for which its guard was to be remembered.
+ * Turns a cell into a tombstone if it has the lifetime `life`. `decide` requires a quorum of observations first (5.2).
+ * If the cell is already a tombstone, its lifetime is the retention period of its fencing record, which is then
+ * removed.
  */
 export function eraseChange(life: Ballot): Change {
   return (cell) =>
     hasLife(cell, life) ? { draft: cell?.live === true ? TOMBSTONE : FORGETTABLE, result: undefined } : KEPT;
 }
 
-/** Nothing is there, and nothing has to be remembered of it. */
+/** Whether the key has neither a value nor a fencing record to retain. */
 export function isForgettable(cell: Cell | null): boolean {
   return cell === null || (!cell.live && cell.bind === null);
 }
 
-/** Whether the cell has that lifetime now. */
+/** Whether `life` names the cell's current lifetime. */
 export function hasLife(cell: Cell | null, life: Ballot): boolean {
   return cell !== null && cell.bind !== null && sameBallot(cell.bind.life, life);
 }
 
-/** What a write asks of the present cell: that its newest change is that one, that nothing is there, or nothing. */
+/** The precondition of a write: the ballot of the cell's newest change, that the key has no value, or none. */
 export type Expected = Ballot | 'absent' | 'any';
 
 /**
- * What a write did, or why it did nothing: the cell is not as expected, nothing is there to be ended or touched, or it
- * never changes, or a later holder of its lock has been there.
+ * The result of a write. Every result except `written` means that nothing changed:
+ *
+ * - `unexpected`: the precondition does not hold.
+ * - `absent`: there is no value to delete or touch.
+ * - `write_once`: the value was created by a put.
+ * - `fenced`: the fencing record names a higher token or another lock.
  */
 export type Written = 'written' | 'unexpected' | 'absent' | 'write_once' | 'fenced';
 
@@ -101,8 +106,8 @@ const ABSENT: Changed = { draft: null, result: 'absent' };
 const WRITE_ONCE: Changed = { draft: null, result: 'write_once' };
 
 /**
- * Stores the value of a register if the cell is as expected; null ends it. Its lifetime goes on unless another one is
- * given (null: none).
+ * Writes `value` if the precondition holds. A null value deletes the key. `lifetime` is the key's new lifetime, null
+ * for none, or `'kept'` to continue the current one.
  */
 export function writeChange(expected: Expected, value: unknown, lifetime: Lifetime | null | 'kept'): Change {
   return (cell) => {
@@ -115,7 +120,7 @@ export function writeChange(expected: Expected, value: unknown, lifetime: Lifeti
   };
 }
 
-/** Gives a register another lifetime (null: none), and leaves its value. */
+/** Replaces the lifetime of a register, or removes it if `lifetime` is null. The value stays. */
 export function touchChange(lifetime: Lifetime | null): Change {
   return (cell) => {
     if (cell === null || !cell.live) return ABSENT;
@@ -131,14 +136,14 @@ function isExpected(cell: Cell | null, expected: Expected): boolean {
   return expected !== 'absent' && sameBallot(newestChange(cell), expected);
 }
 
-/** What the key's present life is bound to. */
+/** Returns the lifetime of a live cell, or null. */
 export function bindOf(cell: Cell | null): Bind | null {
   return cell !== null && cell.live ? cell.bind : null;
 }
 
 /**
- * The ballot of the newest change in a cell: two cells of a key that have the same are the same. ZERO when nothing was
- * ever there.
+ * Returns the ballot of the cell's newest change, which identifies the cell among those of its key. It is `ZERO` if the
+ * key was never written.
  */
 export function newestChange(cell: Cell | null): Ballot {
   return cell === null ? ZERO : (historyOf(cell)[0] ?? ZERO);
@@ -151,22 +156,25 @@ export function versionOf(cell: Cell | null): number {
 
 const NO_HISTORY: readonly Ballot[] = [];
 
-/** Ballots of the newest changes of a cell, newest first. */
+/** Returns the ballots of the cell's recent changes, newest first. */
 export function historyOf(cell: Cell): readonly Ballot[] {
   return cell.live && cell.history.length === 0 ? [cell.created] : cell.history;
 }
 
-/** Another lifetime is named by the ballot that sets it. */
+/**
+ * A new lifetime is named by the ballot that sets it (5.1). If it were named by the incarnation: the key's owner exits,
+ * a change gives the key another owner, and the delayed erase for the first owner deletes the key.
+ */
 function bindAt(given: Bind | Lifetime | null, b: Ballot): Bind | null {
   return given === null || 'life' in given ? given : withLife(given, b);
 }
 
-/** Spelt out: on Node 20 a spread with a further field behind it takes as long as a whole vote. */
+/** The fields are listed because, on Node.js 20, a spread followed by another field takes as long as a whole vote. */
 export function withLife({ pid, node, key, until, anchor }: Lifetime, life: Ballot): Bind {
   return anchor === undefined ? { pid, node, key, until, life } : { pid, node, key, until, anchor, life };
 }
 
-/** The cell that a draft becomes when it is proposed at `b`, and at that system time, over `before`. */
+/** Builds the cell that replaces `before` when `draft` is proposed at ballot `b` and system time `systemMs`. */
 export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs = 0): Cell {
   const { live, value } = draft;
   const isSame = live && before !== null && before.live;
@@ -188,8 +196,9 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
 }
 
 /**
- * The oldest change whose proposer has a newer one here, if there is any: the newest of each is what its retry looks
- * for. But not the one before the newest, by which a watch tells whether it has missed any.
+ * Removes one ballot from the history and returns it (2.4). A retry looks for its proposer's newest change, so this
+ * prefers the oldest change whose proposer has a newer one, and otherwise takes the oldest of all. The second newest
+ * change always stays, because a watch uses it to detect missed changes.
  */
 function dropOldest(history: Ballot[]): Ballot {
   const at = history.findLastIndex(({ proposer }, i) => history.findIndex((h) => h.proposer === proposer) < i);
@@ -197,9 +206,9 @@ function dropOldest(history: Ballot[]): Ballot {
 }
 
 /**
- * May the cell have had a change at `b`, or a later one of its proposer, that the history no longer names (3.13)? By
- * `dropOldest` the changes of one proposer go in their order, and its last one only as the oldest of a crowd, which
- * never thins out again.
+ * Whether the history may have dropped a change at ballot `b` (3.13). `dropOldest` drops the changes of one proposer in
+ * order. It drops a proposer's last change only if the history names at least `HISTORY_MAX - 1` proposers, and the
+ * history never names fewer after that.
  */
 export function mayHaveDropped({ history, historyCut }: Cell, b: Ballot): boolean {
   const own = history.findLast(({ proposer }) => proposer === b.proposer);

@@ -1,6 +1,6 @@
 /**
- * What a proposer does with the promises of a quorum: taken once per ballot, from one fixed set of replies.
- * The order of the rules matters; each line's reason is a schedule that breaks without it.
+ * Decides what a proposer does with the promises of a quorum (PROTOCOL.md, 3.11 to 3.13). The decision is made once per
+ * ballot, from one fixed set of replies. The order of the checks matters.
  */
 import { isLower, sameBallot } from './ballot.ts';
 import { EMPTY, hasLife, historyOf, isForgettable, makeCell, mayHaveDropped } from './change.ts';
@@ -11,29 +11,29 @@ import type { Ballot, Cell, Config, Report } from './messages.ts';
 
 export type OperationKind = 'put' | 'change' | 'read' | 'erase' | 'collect' | 'settle';
 
-/** `cell` is the one the answer is about: written or found; null when nothing was ever chosen. */
+/** How an operation ended. `cell` is the cell that was written or found, or null if none was chosen. */
 export type Outcome =
   | { readonly kind: 'ok'; readonly result: unknown; readonly cell: Cell | null }
-  /** Too few members in reach; it did not and will not take effect. */
+  /** Too few members were reachable. The operation has not taken effect and never will. */
   | { readonly kind: 'no_quorum' }
-  /** It may have taken effect, or may still. */
+  /** The operation may have taken effect, or may still do so. */
   | { readonly kind: 'unknown' }
-  /** A change that took effect, with this result, and was changed again since; the present cell is not known. */
+  /** The change took effect with this result, but was overwritten since. The cell that it wrote is not available. */
   | { readonly kind: 'applied'; readonly result: unknown }
-  /** An erase without enough observations, or a collect of a live key. */
+  /** An erase lacked a quorum of observations, or a collect found a key that cannot be purged. */
   | { readonly kind: 'gave_up' };
 
-/** A ballot at which the operation offered its own change, and what that change returned. */
+/** A ballot at which the operation offered its own change, and the result of that change. */
 export interface Offer {
   readonly ballot: Ballot;
   readonly result: unknown;
 }
 
-/** What `decide` needs to know of an operation; `offers` (the protocol's `prev`) has the oldest first. */
+/** The part of an operation that `decide` needs. `offers` has the oldest offer first. */
 export interface Deciding {
   readonly kind: OperationKind;
   readonly change: Change;
-  /** The lifetime whose end is to erase the key. */
+  /** For an erase, the lifetime that has ended. Otherwise null. */
   readonly life: Ballot | null;
   readonly ballot: Ballot;
   readonly offers: readonly Offer[];
@@ -42,7 +42,7 @@ export interface Deciding {
 
 export type Decision =
   | { readonly kind: 'done'; readonly outcome: Outcome }
-  /** Get this cell accepted at `b`, then answer. `own`: it is the operation's own change. */
+  /** Get this cell accepted, and then answer. `own` is true if the cell contains a new change of this operation. */
   | { readonly kind: 'write'; readonly cell: Cell; readonly own: boolean; readonly outcome: Outcome };
 
 export const UNKNOWN: Outcome = { kind: 'unknown' };
@@ -61,16 +61,17 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
   }
   const oldest = offers[0];
   if (oldest !== undefined) {
-    // It may be in, and overwritten so often since that the history has dropped it.
+    // The offer may have been applied, and then pushed out of the history by later changes (3.13).
     if (cell !== null && mayHaveDropped(cell, oldest.ballot)) return { kind: 'done', outcome: UNKNOWN };
-    // A member forgot the key after the first offer: it may have been applied, erased and forgotten.
+    // A member may have purged the key after the first offer (3.13). Without this check: the offer is chosen, the
+    // replies are lost, the key is erased and purged, and the retry creates it again.
     if (replies.some((reply) => isLower(oldest.ballot, reply.floorBefore))) return { kind: 'done', outcome: UNKNOWN };
   }
   if (operation.kind === 'collect') return decideCollect(cell);
   const changed = operation.change(cell, b);
   if (changed.draft === null) {
     const outcome: Outcome = { kind: 'ok', result: changed.result, cell };
-    // a settling read writes also what is known: members that missed it, or hold what lost against it, get it
+    // A `settle` also writes a cell that is known to be chosen, for members that missed it or hold a losing value.
     const isSettled = known && operation.kind !== 'settle';
     if (isSettled || (cell === null && clear)) return { kind: 'done', outcome };
     return { kind: 'write', cell: cell ?? EMPTY, own: false, outcome };
@@ -81,12 +82,16 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
   return { kind: 'write', cell: next, own: true, outcome: { kind: 'ok', result: changed.result, cell: next } };
 }
 
-/** How many of the repliers observed themselves that the lifetime has ended. */
+/** Counts the replies whose members have themselves observed the end of the lifetime. */
 export function countObservations(life: Ballot | null, replies: readonly Report[]): number {
   return life === null ? 0 : replies.filter(({ seen }) => seen !== null && sameBallot(seen, life)).length;
 }
 
-/** Nothing of ours can still win: no offer was made, or a classic acceptance above all of them was. */
+/**
+ * Whether no earlier offer of the operation can still be chosen: it made none, or the choice is a classic acceptance
+ * above all of them. Only then may it answer without a write. Otherwise: A alone accepts the offer, the retry finds
+ * nothing at B and C and answers accordingly, and a later round finds the offer at A and chooses it.
+ */
 function isClear(offers: readonly Offer[], chosen: Choice | null): boolean {
   const newest = offers[offers.length - 1];
   return newest === undefined || (chosen !== null && !chosen.fast && isLower(newest.ballot, chosen.acceptedAt));
@@ -96,14 +101,14 @@ function isMine(h: Ballot, operation: Deciding): boolean {
   return sameBallot(h, operation.ballot) || operation.offers.some((offer) => sameBallot(h, offer.ballot));
 }
 
-/** An earlier attempt of ours, or this one's fast value, is in the cell's history at `index`. */
+/** Returns the outcome of an operation that finds its own change at `index` in the cell's history. */
 function outcomeOfOffer(operation: Deciding, cell: Cell, index: number): Outcome {
   const at = historyOf(cell)[index] as Ballot;
   const offer = operation.offers.find((o) => sameBallot(o.ballot, at));
   if (index === 0) {
     return { kind: 'ok', result: offer === undefined ? operation.change(null, at).result : offer.result, cell };
   }
-  // one of its offers is in the history, so the cell that it wrote then is what was chosen then
+  // The change was applied and then overwritten. A put can rebuild the cell that it created, but a change cannot.
   if (operation.kind === 'change') return { kind: 'applied', result: offer?.result };
   const { draft, result } = operation.change(null, at);
   return { kind: 'ok', result, cell: draft === null ? cell : makeCell(draft, null, at) };
@@ -115,7 +120,10 @@ function decideCollect(cell: Cell | null): Decision {
   return { kind: 'write', cell: empty, own: false, outcome: { kind: 'ok', result: undefined, cell: empty } };
 }
 
-/** A member that has not got the lifetime cannot have watched it: give it the cell; its own eraser follows. */
+/**
+ * Decides an erase that lacks a quorum of observations (5.2). A member without the cell cannot have monitored its
+ * lifetime, so the cell is written to it. That member then observes the end and starts its own erase.
+ */
 function withoutEvidence(life: Ballot, cell: Cell, replies: readonly Report[]): Decision {
   const everywhere = replies.every((reply) => hasLife(reply.cell, life));
   return everywhere ? { kind: 'done', outcome: GAVE_UP } : { kind: 'write', cell, own: false, outcome: GAVE_UP };

@@ -1,22 +1,22 @@
-/** How an acceptor keeps what it has for its keys, and what it hands on of it. */
+/** The interface of an acceptor's key table, a simple implementation, and helpers for iterating over tables. */
 import { KeyMap } from '../key-map.ts';
 import { isForgettable, NOTHING_HELD } from './change.ts';
 import type { Entry, Holding, Key, KeyedEntry } from './messages.ts';
 
 /**
- * As a Map. What `get` gives, or `set` is given, may be changed in place until anything is asked about another key;
- * what comes one after the other is to be looked at only.
+ * A key table, with an interface like that of a Map. An entry that `get` returned or `set` received may be modified in
+ * place until the table is accessed with another key. Entries from an iterator are read-only.
  */
 export interface Entries extends Iterable<KeyedEntry> {
   readonly size: number;
-  /** Of all, by `bytesOf`. */
+  /** The sum of `bytesOf` over all entries. */
   readonly bytes: number;
   has(key: Key): boolean;
   get(key: Key): Entry | undefined;
   set(key: Key, entry: Entry): unknown;
   delete(key: Key): boolean;
   keys(): Iterable<Key>;
-  /** Those about which something may have to be done. */
+  /** Iterates over the entries that may need garbage collection, a settling read or an erase (see `isSettled`). */
   unsettled(): Iterator<KeyedEntry>;
 }
 
@@ -31,8 +31,9 @@ export class PlainEntries extends Map<Key, Entry> implements Entries {
 }
 
 /**
- * Each key once with what each member holds for it; and between these with null, for who wants to pause. Members have
- * their keys in about the same order, so few wait here for the others.
+ * Joins the tables of several members by key, and yields each key once with the holdings of all members. In between it
+ * yields keys with null, so that the caller can pause. Members list their keys in roughly the same order, so few keys
+ * are buffered.
  */
 export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<readonly [Key, Holding[] | null]> {
   const all = members.map((entries) => entries[Symbol.iterator]());
@@ -55,15 +56,15 @@ export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<rea
   yield* waiting;
 }
 
-/** Live or remembered for its guard, known to be chosen, and nothing was observed against it. */
+/** Whether the cell is known to be chosen, has a value or a fencing record, and has no observed end of a lifetime. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
   return chosen && seen === null && !isForgettable(cell);
 }
 
-/** Ballots and flags. */
+/** The approximate size of an entry's ballots and flags. */
 const ENTRY_BYTES = 40;
 
-/** What it takes when it is written down, roughly. */
+/** Estimates the encoded size of a key and its entry. */
 export function bytesOf(key: Key, { cell }: Holding): number {
   return ENTRY_BYTES + key.length + (typeof cell?.value === 'string' ? cell.value.length : 0);
 }

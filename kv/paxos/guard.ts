@@ -1,7 +1,7 @@
 /**
- * Guards (PROTOCOL.md, 10.7): a key remembers the lock under which it was written, with the highest token, and refuses
- * what comes with a lower one. So a holder that wakes up late cannot overwrite what the next one wrote, whatever the
- * clocks did.
+ * Fencing records (PROTOCOL.md, 10.7). A key records the lock under which it was written and the highest fencing token,
+ * and refuses writes with a lower token. A holder that resumes after a pause therefore cannot overwrite its successor's
+ * write, regardless of clocks.
  */
 import { TOMBSTONE } from './change.ts';
 import type { Change, Changed } from './change.ts';
@@ -9,7 +9,7 @@ import type { Guard } from './messages.ts';
 
 const FENCED: Changed = { draft: null, result: 'fenced' };
 
-/** The change as a holder makes it; null: as anybody does, which leaves the guard of the key as it is. */
+/** Wraps a change so that it checks and updates the fencing record. With null, the record is ignored and kept. */
 export function guarded(change: Change, guard: Guard | null): Change {
   if (guard === null) return change;
   return (cell, b) => {
@@ -22,8 +22,8 @@ export function guarded(change: Change, guard: Guard | null): Change {
 }
 
 /**
- * Only raises the token, also where nothing is. A key that another lock guards is this one's from now on: otherwise it
- * could never get another lock.
+ * Updates only the fencing record, even if the key has no value. A record of another lock is replaced, because this is
+ * the only way to move a key to a different lock.
  */
 export function fenceChange(guard: Guard): Change {
   return (cell) => {

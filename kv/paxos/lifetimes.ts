@@ -1,7 +1,7 @@
 /**
- * Lifetimes (PROTOCOL.md, 5): each acceptor judges by itself that what a cell is bound to has
- * ended, and files that under the lifetime, never under the key alone. One observation erases nothing: it
- * makes this node's proposer try, and the try succeeds when a majority reports observations of its own.
+ * Observing the end of lifetimes (PROTOCOL.md, 5). Each acceptor decides independently that a cell's lifetime has
+ * ended, and records this observation for that lifetime, not for the key. One observation erases nothing. It only makes
+ * the node's proposer attempt an erase, which succeeds when a quorum reports the same observation.
  */
 import { isLower, sameBallot } from './ballot.ts';
 import { hasLife } from './change.ts';
@@ -9,10 +9,10 @@ import { hashText } from '../hash.ts';
 import type { Acceptor, AcceptorEffect } from './acceptor.ts';
 import type { Ballot, Config, Entry, Key } from './messages.ts';
 
-/** One rank's share of the delay before an erase, so that one member usually does it for all. */
+/** The delay before an erase, per rank. The delay lets one member usually do the erase for all. */
 export const ERASE_RANK_MS = 20;
 
-/** Records the observation that a lifetime has ended, unless the key has another lifetime by now. */
+/** Records that a lifetime has ended, unless the key has a different lifetime by now. */
 export function observe(acceptor: Acceptor, key: Key, life: Ballot, effects: AcceptorEffect[]): void {
   const entry = acceptor.keys.get(key);
   if (entry === undefined || !hasLife(entry.cell, life)) return;
@@ -21,9 +21,9 @@ export function observe(acceptor: Acceptor, key: Key, life: Ballot, effects: Acc
 }
 
 /**
- * Withdraws this acceptor's observations, so that it judges those lifetimes again (PROTOCOL.md, 5.1).
- * Otherwise a minority that saw a lifetime end could become a quorum when the cluster shrinks. The loss of a node
- * without an anchor stays, because it cannot be observed a second time.
+ * Withdraws this acceptor's observations, so that it evaluates those lifetimes again (PROTOCOL.md, 5.1). Otherwise a
+ * minority that saw a lifetime end could become a quorum when the cluster shrinks. The loss of a node without an anchor
+ * is kept, because it cannot be observed a second time.
  */
 export function withdrawObservations({ keys }: Acceptor): void {
   const observed: Key[] = [];
@@ -36,9 +36,9 @@ export function withdrawObservations({ keys }: Acceptor): void {
 }
 
 /**
- * Whether the incarnation of another key is gone as far as this acceptor knows: its entry is known to be chosen,
- * later than that incarnation's creation and not it; or it knows nothing of the key and its floor is above. That says
- * nothing during a state transfer: the floor comes first, and the key may come later.
+ * Whether this acceptor knows that the incarnation `created` of a key has ended. That is the case if a later tombstone
+ * or incarnation is known to be chosen, or if the key is unknown and the low-water mark is above `created`. The second
+ * test is invalid during a state transfer, where the mark may arrive before the key.
  */
 export function isIncarnationGone(acceptor: Acceptor, key: Key, created: Ballot): boolean {
   const entry = acceptor.keys.get(key);
@@ -47,13 +47,13 @@ export function isIncarnationGone(acceptor: Acceptor, key: Key, created: Ballot)
   return !entry.cell.live || !sameBallot(entry.cell.created, created);
 }
 
-/** How long this member waits before it tries to erase: its rank among the members, and a random part in [0, 1). */
+/** Returns how long this member waits before it attempts an erase (5.3). `random` is in [0, 1). */
 export function eraseDelayMs(config: Config, place: number, key: Key, random: number): number {
   return (rankOf(config, place, key) + random) * ERASE_RANK_MS;
 }
 
-/** Place in the order of the members, which each key begins with another one; the same on all members. */
+/** Returns a member's rank for a key. The order of the members is rotated by the key's hash, so all members agree. */
 export function rankOf({ members: { length } }: Config, place: number, key: Key): number {
-  // The low bits of the hash are the least well mixed.
+  // The low bits of the hash are poorly mixed.
   return place < 0 ? length : (place + (hashText(key) >>> 8)) % length;
 }

@@ -1,53 +1,47 @@
 /**
- * The words of the register protocol (PROTOCOL.md): what members keep, and what they say to each other. No logic.
+ * The state and the messages of the register protocol. PROTOCOL.md defines the terms.
  *
- * - *ballot*: the number of an attempt. *promise*: a member refuses every lower ballot from now on.
- * - *acceptance*: a member took a cell at a ballot; *fast* when it came with the Prepare itself.
- * - *quorum*: more than half of the cluster size. *chosen*: accepted by enough members, for ever. *known chosen*:
- *   there is evidence of it.
- * - *cell*: what a key holds; a *tombstone* is a cell with `live: false`, a value like any other.
- * - *incarnation* of a key: its life from creation to erasure, named by the ballot that created it (`created`).
- * - *epoch*: the number of a configuration; *floor*: lower ballots are refused for unknown keys.
- * - *place*: a member's index in the list M of its configuration. There is one configuration per epoch,
- *   so (epoch, place) names exactly one member; replies carry those two instead of its id.
+ * A reply identifies its sender by epoch and _member index_, which is the position in `Config.members`. Each epoch has
+ * one configuration, so this pair names exactly one member.
  *
- * Ballots, cells and configurations are shared between messages and tables and never changed once made.
+ * Ballots, cells and configurations are immutable, because messages and tables share them.
  */
 import type { Pid } from '../../runtime/index.ts';
 
-/** Compared in this order. Epoch and round are safe integers, the proposer's number a random one of 53 bits. */
+/** Compared in the order of the fields. All are safe integers, and `proposer` is a random number of 53 bits. */
 export interface Ballot {
   readonly epoch: number;
   readonly round: number;
   readonly proposer: number;
 }
 
-/** The canonical encoding of a key term, one character per byte: equal keys are equal strings. */
+/** The canonical encoding of a key term, with one character per byte. Equal keys are equal strings. */
 export type Key = string;
+/** The name of a node, in the form `name@host`. */
 export type NodeName = string;
 /** The random id of a data directory, in hexadecimal. */
 export type MemberId = string;
 
-/** What a key's life depends on; whichever ends first ends the key. */
+/** What a key is bound to. The key is erased when the first of these ends. */
 export interface Lifetime {
   readonly pid: Pid | null;
   readonly node: NodeName | null;
   readonly key: { readonly key: Key; readonly created: Ballot } | null;
-  /** System time in milliseconds. */
+  /** The expiry, as system time in milliseconds. */
   readonly until: number | null;
-  /** A process that lives as long as `node` does: by it members that were down too tell that it was started again. */
+  /** A process that lives as long as this incarnation of `node`. It reveals a restart to members that were down. */
   readonly anchor?: Pid;
 }
 
 /**
- * A lifetime as a cell has it: `life` is the ballot that set it. A key can get another lifetime, and what ended before
- * does not end that one.
+ * A lifetime as it is stored in a cell. `life` is the ballot that set it, and serves as its name. A key can get a new
+ * lifetime, which the end of an earlier one does not affect.
  */
 export interface Bind extends Lifetime {
   readonly life: Ballot;
 }
 
-/** What a key knows of the lock that guards it. */
+/** The fencing record of a key (PROTOCOL.md, 10.7). */
 export interface Guard {
   /** The key of the lock. */
   readonly lock: Key;
@@ -55,41 +49,41 @@ export interface Guard {
   readonly token: number;
 }
 
+/** The content of a key, on which the members vote (PROTOCOL.md, 2.4). A tombstone has `live: false`. */
 export interface Cell {
   readonly live: boolean;
-  /** Made by a put: its value never changes. Otherwise it is a register. */
+  /** True if a put created the cell, so that its value never changes. False for a mutable register. */
   readonly once: boolean;
-  /** Opaque here. In the store it is an encoded term, one character per byte (`encodeValue`), or null for nothing. */
+  /** Opaque to the protocol. The store uses an encoded term (`encodeValue`), and null for no value. */
   readonly value: unknown;
-  /** The ballot that created this incarnation, which identifies it. ZERO in tombstones. */
+  /** The ballot that created this incarnation of the key, and identifies it. `ZERO` in a tombstone. */
   readonly created: Ballot;
-  /** In a tombstone: how long it has to be remembered, null when it can be forgotten. */
+  /** The lifetime, if any. In a tombstone, this is the retention period of the fencing record. */
   readonly bind: Bind | null;
   /**
-   * Ballots of the newest changes, and of the newest of each proposer, newest first. Empty in a live cell: its
-   * creation, `created`, is the only one. Most cells are never changed, and a list each would be a sixth of what
-   * a key costs (`historyOf` gives the whole).
+   * The ballots of recent changes, newest first. Use `historyOf` to read it: in a live cell, an empty list stands for
+   * `[created]`. Most cells never change, and a list for each would be a sixth of a key's memory.
    */
   readonly history: readonly Ballot[];
   /** The highest ballot that was dropped from `history`. */
   readonly historyCut: Ballot;
-  /** Most cells have none, and no place for it. */
+  /** Absent instead of null, to save memory in the many cells that have no fencing record. */
   readonly guard?: Guard;
 }
 
-/** What an acceptor keeps for a key. `acceptedAt` is ZERO when it has only promised. */
+/** An acceptor's state for one key (PROTOCOL.md, 2.2). `acceptedAt` is `ZERO` if it has only promised. */
 export interface Entry {
   promised: Ballot;
   acceptedAt: Ballot;
   fast: boolean;
   cell: Cell | null;
-  /** This very acceptance is known to be chosen; a hint, may be lost. */
+  /** Whether this acceptance is known to be chosen. This is a hint, which may be lost. */
   chosen: boolean;
-  /** Epoch in which this member really accepted it; 0 when inherited by state transfer. */
+  /** The epoch in which this member accepted the cell, or 0 if it inherited the cell in a state transfer. */
   acceptedEpoch: number;
-  /** The acceptor's floor when it last went from knowing nothing about the key to knowing something. */
+  /** The low-water mark when this entry was created, or a higher one from a state transfer. */
   floorBefore: Ballot;
-  /** The last lifetime of this key whose end the member has observed itself (5.1). */
+  /** The last lifetime of this key whose end this member has itself observed (5.1). */
   seen: Ballot | null;
 }
 
@@ -109,35 +103,36 @@ export interface Config {
   readonly members: readonly Member[];
   /** The last epoch that required a state transfer of every member; 1 if there was none. */
   readonly syncEpoch: number;
-  /** The last epoch that continued with whatever its members held, and so may have lost data; 0 if there was none. */
+  /** The last epoch that began with a `restart` or `force`, and so may have lost data (7.8); 0 if there was none. */
   readonly resetEpoch: number;
-  /** Proposers use only higher rounds, so that versions continue above those of data that is gone (7.11). */
+  /** Proposers use only higher rounds, so that new versions are above those of lost data (7.11). */
   readonly firstRound: number;
   /** The configuration before this one, without its own `prev`. */
   readonly prev: Config | null;
 }
 
-/** Requests about a key's register. `epoch` is the one they were sent under. */
+/** Phase 1 of Paxos. In every request, `epoch` is the sender's current epoch. */
 export interface Prepare {
   readonly kind: 'prepare';
   readonly epoch: number;
   readonly key: Key;
   readonly ballot: Ballot;
-  /** Taken at once by a member that holds nothing for the key. */
+  /** The fast cell, which a member accepts immediately if it has no acceptance for the key (3.3). */
   readonly fast: Cell | null;
 }
 
+/** Phase 2 of Paxos. */
 export interface Accept {
   readonly kind: 'accept';
   readonly epoch: number;
   readonly key: Key;
   readonly ballot: Ballot;
   readonly cell: Cell;
-  /** Above `ballot`, of the same proposer: accepting is also a promise for it. */
+  /** A higher ballot of the same proposer. A member that accepts the cell also promises this ballot (3.4). */
   readonly next: Ballot | null;
 }
 
-/** `ballot` is the read's id: a ballot of the reader that is used for nothing else. */
+/** A plain read, which promises nothing. `ballot` only identifies the request, and is used for nothing else. */
 export interface Read {
   readonly kind: 'read';
   readonly epoch: number;
@@ -145,7 +140,7 @@ export interface Read {
   readonly ballot: Ballot;
 }
 
-/** A hint: the acceptance at this ballot is chosen. May be lost. */
+/** A hint that the acceptance at this ballot is chosen. It may be lost. */
 export interface Chosen {
   readonly kind: 'chosen';
   readonly epoch: number;
@@ -154,7 +149,7 @@ export interface Chosen {
   readonly fast: boolean;
 }
 
-/** Every member accepted the tombstone at `ballot`: drop the key and refuse what is below `floor`. */
+/** All members have accepted the tombstone at `ballot`. The receiver drops the key and raises its low-water mark. */
 export interface Forget {
   readonly kind: 'forget';
   readonly epoch: number;
@@ -163,7 +158,7 @@ export interface Forget {
   readonly floor: Ballot;
 }
 
-/** Answers to Prepare, Accept and Read: `from` is a place, `ballot` the one, or the read id, that is answered. */
+/** The fields of every reply. `from` is the sender's member index, and `ballot` is the ballot of the request. */
 export interface Answering {
   readonly from: number;
   readonly epoch: number;
@@ -171,7 +166,7 @@ export interface Answering {
   readonly clock: number;
 }
 
-/** What a member holds for a key. */
+/** A member's acceptance for a key. The fields are those of `Entry`. */
 export interface Holding {
   readonly acceptedAt: Ballot;
   readonly fast: boolean;
@@ -181,7 +176,7 @@ export interface Holding {
   readonly floorBefore: Ballot;
 }
 
-/** What a member holds for a key, and its own observation. */
+/** A member's acceptance for a key, together with its observation. */
 export interface Report extends Holding {
   readonly seen: Ballot | null;
 }
@@ -191,9 +186,9 @@ export interface Promised extends Answering, Report {
 }
 
 /**
- * A promise of a member that took the fast cell of this very ballot. What else it could say does not matter: only a
- * first attempt offers a fast cell, so that nothing earlier of the same operation can have been forgotten, and nobody
- * waits for the end of a key that is just being made.
+ * The short promise of a member that has accepted the fast cell of this ballot. The other fields of a promise are not
+ * needed: only the first attempt of a put offers a fast cell, so there is no earlier offer that could have been purged,
+ * and a put uses no observations.
  */
 export interface Taken extends Answering {
   readonly kind: 'taken';
@@ -213,18 +208,18 @@ export interface StateReply extends Answering, Holding {
   readonly kind: 'state';
 }
 
-/** The receiver is newer than the request; `config` is what it stands at. */
+/** The request had an older epoch than the acceptor, whose configuration is `config`. */
 export interface OldEpoch extends Answering {
   readonly kind: 'oldEpoch';
   readonly config: Config;
 }
 
-/** The receiver is older than the request: it lacks the configurations after `epoch`. */
+/** The request had a newer epoch than the acceptor, which lacks the configurations after `epoch`. */
 export interface Behind extends Answering {
   readonly kind: 'behind';
 }
 
-/** Neither a vote nor a Nack: the receiver does not vote (yet) in this epoch. `from` is -1 outside of M. */
+/** The acceptor does not vote in this epoch, at least not yet. `from` is -1 if it is not a member. */
 export interface Inactive extends Answering {
   readonly kind: 'inactive';
 }

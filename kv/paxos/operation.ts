@@ -1,8 +1,8 @@
 /**
- * One operation on one key, as the proposer holds it: what it wants, and how far its present attempt is.
+ * The proposer's state for one operation on one key: the request, and the progress of its current attempt.
  *
- * Members are counted by bits (bit i: place i in M), so a reply costs a few instructions and one member counts
- * once. Only attempt.ts and proposer.ts change the fields under "progress".
+ * Sets of members are bit masks, in which bit i stands for the member with index i. This makes replies cheap to count,
+ * and counts each member once. The fields under "Progress" belong to attempt.ts and proposer.ts.
  */
 import { ZERO } from './ballot.ts';
 import { eraseChange, putChange, readChange } from './change.ts';
@@ -11,57 +11,60 @@ import type { Change } from './change.ts';
 import type { Offer, OperationKind, Outcome } from './decide.ts';
 import type { Ballot, Cell, Config, Guard, Holding, Key, Lifetime, Promised } from './messages.ts';
 
-/** `collecting`: answered, but it stays until all members have accepted its tombstone. */
+/** An operation in `collecting` has been answered, but waits until all members have accepted its tombstone. */
 export type Phase = 'new' | 'reading' | 'preparing' | 'accepting' | 'waiting' | 'collecting' | 'ended';
 
 export interface Operation {
   readonly kind: OperationKind;
   readonly key: Key;
   readonly change: Change;
-  /** The lifetime whose end is to erase the key. */
+  /** For an erase, the lifetime that has ended. Otherwise null. */
   readonly life: Ballot | null;
-  /** When the caller stops waiting: Infinity for never. In the shell's monotonic milliseconds. */
+  /** When the caller stops waiting, on the shell's monotonic clock. Infinity if there is no deadline. */
   readonly deadlineMs: number;
-  /** A read that skips the plain read and runs a classic attempt at once. */
+  /** Whether a read skips the plain read and starts with a Prepare. */
   readonly startsClassic: boolean;
-  /** The operation does not wait in the proposer's backlog. */
+  /** Whether the operation bypasses the proposer's backlog. */
   readonly isUrgent: boolean;
-  /** System time when it was asked for: what it ends keeps its guard for a time from then. */
+  /** The system time of the request. If the operation deletes a key, the fencing record is retained from then on. */
   readonly systemMs: number;
-  /** The shell's own: who waits for the answer. */
+  /** Opaque to the protocol. The shell uses it to find the caller. */
   readonly tag: unknown;
 
   // Progress
   phase: Phase;
   config: Config | null;
-  /** Ballot of the present attempt, or id of the present plain read. */
+  /** The ballot of the current attempt, or the id of the current plain read. */
   ballot: Ballot;
   attempts: number;
   offers: readonly Offer[];
-  /** Its own change was handed to the transport at least once: it may take effect. */
+  /** Whether the operation's own change was sent at least once, and so may take effect. */
   isExposed: boolean;
-  /** This attempt offers an own change, with this result. */
+  /** The own change that the current attempt offers, if any. `offers` has those of earlier attempts. */
   offer: Offer | null;
   fastCell: Cell | null;
-  /** The members that promised for this ballot (or answered the plain read), and what they said. */
+  /** The members that promised this ballot or replied to the plain read. The next two fields hold their replies. */
   answered: number;
   promises: readonly Promised[];
   states: readonly Holding[];
+  /** The number of members that accepted the fast cell. */
   okCount: number;
-  /** Started with the Accept, at a ballot that was promised with the change before. */
+  /** Whether the attempt skipped the Prepare, because its ballot was promised with the previous change (3.16). */
   isPrepared: boolean;
-  /** The members whose vote is not to be expected: nacked, or inactive in this epoch. */
+  /** The members that sent a Nack or are inactive in this epoch. */
   refused: number;
-  /** How many members will never accept anything at this ballot: they refused it, or were not asked. */
+  /** The number of members that will never accept anything at this ballot, because they refused or were not asked. */
   nackCount: number;
-  /** Answers of members that stand at another epoch. Says only how long to wait: it may count a member twice. */
+  /** The number of replies without a usable member index. It may count a member twice, so it only shortens waits. */
   elsewhereCount: number;
   accepted: number;
-  /** What is being written, the ballot promised with it, and the answer once it is chosen. */
+  /**
+   * The cell in the Accept. `next` is the ballot that is promised with it, and `outcome` the answer once it is chosen.
+   */
   cell: Cell | null;
   next: Ballot | null;
   outcome: Outcome | null;
-  /** When the shell got it; only the shell looks at that. */
+  /** When the shell received the operation. Only the shell uses this field. */
   sinceMs: number;
   sentAtMs: number;
   wakeAtMs: number;
@@ -71,12 +74,12 @@ export interface OperationSettings {
   readonly deadlineMs?: number;
   readonly startsClassic?: boolean;
   readonly isUrgent?: boolean | undefined;
-  /** Of whatever may end a key that has a guard. */
+  /** Required if the operation may delete a key that has a fencing record. */
   readonly systemMs?: number;
   readonly tag?: unknown;
 }
 
-/** Write-once put: the answer's result is the value that is there. */
+/** Creates a write-once put. Its result is the value that the key has afterwards. */
 export function createPut(
   key: Key,
   value: unknown,
@@ -91,25 +94,22 @@ export function createChange(key: Key, change: Change, settings: OperationSettin
   return createOperation('change', key, change, null, settings);
 }
 
-/** The answer's cell is what was read: nothing is there when it is null or not live. */
+/** Creates a read. The key has no value if the cell of the outcome is null or a tombstone. */
 export function createRead(key: Key, settings: OperationSettings = {}): Operation {
   return createOperation('read', key, readChange, null, settings);
 }
 
-/** Erases the key if a majority observed that its lifetime `life` has ended, else gives up. */
+/** Creates an erase, which ends as `gave_up` unless a quorum has observed the end of the lifetime `life`. */
 export function createErase(key: Key, life: Ballot, settings: OperationSettings = {}): Operation {
   return createOperation('erase', key, eraseChange(life), life, settings);
 }
 
-/** Writes a tombstone over what is not live; when all members accepted it the key is forgotten. */
+/** Creates a garbage collection. It writes a tombstone to a key without a value, and then purges the key (6.1). */
 export function createCollect(key: Key, settings: OperationSettings = {}): Operation {
   return createOperation('collect', key, readChange, null, settings);
 }
 
-/**
- * A classic read that gets all members to hold what is chosen, so that they know it: for what a proposer left
- * half-done.
- */
+/** Creates a classic read that writes the chosen cell back to all members. It finishes an abandoned write (6.4). */
 export function createSettle(key: Key, settings: OperationSettings = {}): Operation {
   return createOperation('settle', key, readChange, null, settings);
 }
@@ -158,7 +158,7 @@ function createOperation(
   };
 }
 
-/** As new, for one that was answered and took no effect: the shell runs it once more. */
+/** Resets an operation that was answered without taking effect, so that the shell can run it again. */
 export function renewOperation(operation: Operation): void {
   operation.phase = 'new';
   operation.attempts = 0;
@@ -166,7 +166,7 @@ export function renewOperation(operation: Operation): void {
   operation.isExposed = false;
 }
 
-/** Makes ready for a new attempt, or plain read, at `b`. */
+/** Clears the state of the previous attempt, for a new attempt or plain read at ballot `b`. */
 export function resetAttempt(operation: Operation, config: Config, b: Ballot, nowMs: number): void {
   operation.config = config;
   operation.ballot = b;

@@ -1,28 +1,25 @@
-/**
- * What a proposer holds, what it does to the world, and how long it waits. The steps are in `proposer.ts` and
- * `attempt.ts`.
- */
+/** The state, effects and time limits of a proposer. The step functions are in `proposer.ts` and `attempt.ts`. */
 import type { Outcome } from './decide.ts';
 import type { Ballot, Cell, Chosen, Config, Forget, Key, RegisterRequest } from './messages.ts';
 import type { Operation } from './operation.ts';
 
 export interface ProposerLimits {
-  /** An attempt whose quorum does not answer ends after this time. */
+  /** An attempt times out if no quorum replies within this time. */
   readonly attemptMs: number;
   readonly backOffMsMax: number;
-  /** How long a quorum waits for the slowest member, at least and at most. */
+  /** The bounds of the wait for the slowest member after a quorum has replied. */
   readonly slowMsMin: number;
   readonly slowMsMax: number;
-  /** How long a member that did not vote is taken for one that does not. */
+  /** How long a member counts as inactive after it has replied `inactive`. */
   readonly idleMs: number;
-  /** How often a read that finds nothing settled is repeated: a classic attempt would throw a write under way back. */
+  /** How often an unsettled read is repeated before it sends a Prepare, which would preempt a write in flight. */
   readonly rereads: number;
   readonly cachedKeysMax: number;
-  /** Forget a key everywhere when all members accepted its tombstone. */
+  /** Whether a key is purged once all members have accepted its tombstone. */
   readonly forgets: boolean;
   /**
-   * The transport delivers a request once or not at all, as one connection does: what a member refused it never took
-   * before.
+   * Whether the transport delivers each request at most once, as a single connection does. A refusal then proves that
+   * the member has not accepted an earlier copy of the request.
    */
   readonly deliversOnce: boolean;
 }
@@ -39,7 +36,7 @@ export const PROPOSER_LIMITS: ProposerLimits = {
   deliversOnce: true,
 };
 
-/** A quorum promised `next` when it accepted `cell`: the next change of the key may start with its Accept. */
+/** A quorum promised `next` when it accepted `cell`, so the next change of the key may skip the Prepare (3.16). */
 export interface Prepared {
   readonly next: Ballot;
   readonly cell: Cell;
@@ -50,30 +47,32 @@ export interface Proposer {
   readonly limits: ProposerLimits;
   clock: number;
   config: Config | null;
-  /** Bit i: the member at place i is connected (the own acceptor counts as connected). */
+  /** The bit mask of connected members. The node's own acceptor counts as connected. */
   connected: number;
-  /** Those of them that do not vote: for a while nobody waits for what they say, as they are busy with merging. */
+  /**
+   * The bit mask of members that recently replied `inactive`, as in a state transfer. Attempts do not wait for them.
+   */
   idle: number;
-  /** If the others are no quorum, nothing is tried again before. */
+  /** While the active members are not a quorum, no retry starts before this time. */
   idleUntilMs: number;
-  /** Without a quorum, operations wait until their deadline instead of ending at once. */
+  /** Whether operations without a quorum wait until their deadline instead of failing immediately. */
   awaitsQuorum: boolean;
-  /** Smoothed time until a quorum has answered. */
+  /** The moving average of the time until a quorum has replied. */
   roundTripMs: number;
-  /** By the round of the present ballot or read id. */
+  /** The running operations, keyed by the round of their current ballot. */
   running: Map<number, Operation>;
   readonly cache: Map<Key, Prepared>;
 }
 
 export type ProposerEffect =
   | { readonly kind: 'send'; readonly to: number; readonly message: RegisterRequest }
-  /** To all members, when convenient. */
+  /** Send this message to all members. It may be delayed and batched. */
   | { readonly kind: 'hint'; readonly message: Chosen | Forget }
   | { readonly kind: 'backOff'; readonly operation: Operation; readonly leastMs: number; readonly mostMs: number }
   | { readonly kind: 'answer'; readonly operation: Operation; readonly outcome: Outcome }
-  /** Promises are left on a key that is not live: collect it after a while. */
+  /** An operation has left promises on a key without a value. Collect the key later. */
   | { readonly kind: 'litter'; readonly key: Key }
-  /** A member stands at this newer configuration: adopt it (in order), then call `stepConfig`. */
+  /** A member has this newer configuration. Adopt it, and then call `stepConfig`. */
   | { readonly kind: 'adopt'; readonly config: Config };
 
 export type ProposerEffects = ProposerEffect[];

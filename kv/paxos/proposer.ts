@@ -1,19 +1,20 @@
 /**
- * The proposer of one node for one set of registers: runs operations as state machines (PROTOCOL.md, 3.9 to 3.16).
- * Replies, time, connections and configurations go in, effects come out. What they do to an operation is in
- * `attempt.ts`.
+ * The proposer of one node for one set of registers (PROTOCOL.md, 3.9 to 3.16). Its step functions take replies, time,
+ * connection changes and configurations, and return effects. `attempt.ts` has the steps of a single operation.
  *
- * - A ballot is used by one attempt. The proposer's number is new at every start of a proposer; the clock only grows.
- * - A fast cell goes only with the first attempt of a put, and only while all members are connected.
- * - The decision is taken once per ballot; later promises only count towards "all took the fast value".
- * - A reply counts once per member, and only while the very incarnation that the configuration lists is connected.
- * - An attempt that ends unanswered after it offered an own change leaves that ballot in `offers`, for good, in any
- *   epoch.
- * - `no_quorum` is answered only by operations whose own change never left this proposer.
+ * Invariants:
  *
- * The shell delivers `send` to the given places (the own acceptor included), may delay and batch hints, draws a
- * uniform random point of a `backOff`'s interval into `operation.wakeAtMs`, and calls `stepTime` every
- * millisecond or so while operations run.
+ * - Each ballot is used by one attempt. The proposer's number is new at every start, and its clock never decreases.
+ * - Only the first attempt of a put offers a fast cell, and only if all members are connected.
+ * - The decision is made once per ballot. Later promises only count toward a unanimous fast round.
+ * - A reply counts once per member, and only while the member that the configuration lists is connected.
+ * - If an attempt offered the operation's change and ends without an answer, its ballot stays in `offers` for the rest
+ *   of the operation, across epochs. `keepOffer` describes the one exception.
+ * - An operation ends with `no_quorum` only if its change was never sent.
+ *
+ * The shell delivers each `send` to the given members, including the node's own acceptor, and may delay and batch
+ * hints. For a `backOff`, it sets `operation.wakeAtMs` to a uniformly random point of the interval. It calls `stepTime`
+ * about once per millisecond while operations are running.
  */
 import { KeyMap } from '../key-map.ts';
 import {
@@ -55,21 +56,21 @@ export function startOperation(proposer: Proposer, operation: Operation, nowMs: 
   attempt(proposer, operation, nowMs, out);
 }
 
-/** Ends an operation that its caller gave up: `unknown` when its change may take effect, else `no_quorum`. */
+/** Ends an operation that its caller has abandoned: as `unknown` if its change was sent, otherwise as `no_quorum`. */
 export function cancelOperation(proposer: Proposer, operation: Operation, out: ProposerEffects): void {
   if (operation.phase === 'collecting') leave(proposer, operation);
   if (operation.phase === 'ended') return;
   answer(proposer, operation, operation.isExposed ? UNKNOWN : { kind: 'no_quorum' }, out);
 }
 
-/** A member's clock, heard with whatever it replied, also to attempts that are over. */
+/** Advances the proposer's clock to that of a member. Every reply counts, even one to an attempt that has ended. */
 export function stepClock(proposer: Proposer, clock: number): void {
   if (clock > proposer.clock) proposer.clock = clock;
 }
 
 export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: number, out: ProposerEffects): void {
   stepClock(proposer, reply.clock);
-  // What is said about epochs matters also when the operation has been answered by others meanwhile.
+  // News about epochs matters even if the operation has already ended.
   if (reply.kind === 'oldEpoch' || reply.kind === 'behind') return onOtherEpoch(proposer, reply, nowMs, out);
   const operation = proposer.running.get(reply.ballot.round);
   if (operation === undefined || !sameBallot(operation.ballot, reply.ballot)) return;
@@ -119,13 +120,13 @@ function onOtherEpoch(proposer: Proposer, reply: OldEpoch | Behind, nowMs: numbe
     onElsewhere(proposer, operation, nowMs, out);
 }
 
-/** A member that stands elsewhere has no place here that it could name: it is only counted as one less to wait for. */
+/** Handles a reply that has no member index in this configuration. It only reduces the number of expected replies. */
 function onElsewhere(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   operation.elsewhereCount += 1;
   onFewer(proposer, operation, nowMs, out);
 }
 
-/** Wakes what is due: waits that are over, attempts that took too long, back-offs, deadlines. */
+/** Handles all expired waits, attempt timeouts, backoffs and deadlines. */
 export function stepTime(proposer: Proposer, nowMs: number, out: ProposerEffects): void {
   for (const operation of proposer.running.values()) {
     if (nowMs >= operation.deadlineMs) cancelOperation(proposer, operation, out);
@@ -133,7 +134,7 @@ export function stepTime(proposer: Proposer, nowMs: number, out: ProposerEffects
   }
 }
 
-/** A member's connection came up (with a Hello that showed the very incarnation) or broke. */
+/** Records that a member has connected or disconnected. The shell verifies the member's identity first (3.9). */
 export function stepConnected(
   proposer: Proposer,
   place: number,
@@ -147,7 +148,7 @@ export function stepConnected(
   for (const operation of Array.from(proposer.running.values())) onFewer(proposer, operation, nowMs, out);
 }
 
-/** The configuration was adopted: attempts under the old one are void, their offers are not. */
+/** Moves to a new configuration. Attempts of the old epoch are restarted, but their offers are kept (3.12). */
 export function stepConfig(
   proposer: Proposer,
   config: Config,

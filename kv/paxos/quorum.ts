@@ -1,18 +1,16 @@
 /**
- * What the replies of a quorum allow: the rule of the whole protocol (Lamport's choice of the highest accepted
- * ballot, with unanimous fast rounds beside it).
+ * Quorums, and the value that the replies of a quorum allow (PROTOCOL.md, 3.6 to 3.8). This is Lamport's rule of the
+ * highest accepted ballot, extended by unanimous fast rounds:
  *
- * - A classic acceptance dominates every fast one, whatever the ballots: it was made knowing that no fast
- *   value was chosen.
- * - A fast value is chosen only by all members, so a quorum that does not report it unanimously has seen that
- *   it is not chosen and, having promised, never will be.
- *
- * `null` stands for the choice "none": nothing was chosen below this ballot; differing fast values are void.
+ * - A classic acceptance takes precedence over every fast one, regardless of ballots, because its proposer had already
+ *   ruled out that a different fast value was chosen.
+ * - A fast value is chosen only if all members accept it. If a quorum promises without reporting it unanimously, it is
+ *   not chosen and never will be.
  */
 import { isLower, isZero, sameBallot } from './ballot.ts';
 import type { Ballot, Cell, Config, Holding, Member } from './messages.ts';
 
-/** Members are counted by the bits of one small integer. */
+/** The largest cluster size. Sets of members are bit masks in one small integer. */
 export const VOTERS_MAX = 30;
 
 /** The number of members that must agree. */
@@ -34,7 +32,10 @@ export interface Choice {
   readonly cell: Cell;
 }
 
-/** `replies` come from at least a quorum of different members. */
+/**
+ * Returns the only cell that may have been chosen, or null if there is none. `replies` must come from at least a quorum
+ * of different members.
+ */
 export function choice(replies: readonly Holding[]): Choice | null {
   let best: Holding | null = null;
   let unanimous = true;
@@ -52,8 +53,9 @@ export function choice(replies: readonly Holding[]): Choice | null {
 }
 
 /**
- * Whether these replies prove that the choice is chosen. Only acceptances that members really made in this
- * epoch count: an inherited one says what a quorum of the former epoch allowed, not what one accepted.
+ * Whether the replies prove that the choice is chosen (3.8). Only acceptances that were made in the current epoch
+ * count. Otherwise: B alone accepts X, C alone accepts Y at a higher ballot, and a new member D inherits X from B. A
+ * read of B and D returns X, and the next round finds Y at C and chooses it.
  */
 export function knownChosen(chosen: Choice | null, replies: readonly Holding[], config: Config): boolean {
   if (chosen === null) return false;

@@ -1,18 +1,14 @@
 /**
- * What the replies to a plain read allow (PROTOCOL.md, 4): one round trip when they agree, and
- * nothing is changed. What is not known to be chosen is not answered, tombstones included: more replies may
- * settle it, otherwise a classic attempt finishes it first.
- *
- * A read promises nothing, so its replies are of different moments. One may show a value that was erased before the
- * read began, from a member that the tombstone had not reached, with the hint that it was chosen; then the tombstone
- * reaches it, all forget the key, and the next reply shows nothing. What that member can still tell is its floor.
+ * Decides a plain read (PROTOCOL.md, 4), which takes one round trip and changes nothing. A read returns only a cell
+ * that is known to be chosen, even if it is a tombstone. Otherwise it waits for more replies, and finally falls back to
+ * a classic attempt.
  */
 import { isLower, sameBallot } from './ballot.ts';
 import { choice, knownChosen, quorumSize } from './quorum.ts';
 import type { Choice } from './quorum.ts';
 import type { Cell, Config, Holding } from './messages.ts';
 
-/** `cell` null: nothing was ever chosen. */
+/** `cell` is null if no cell is chosen. */
 export type ReadDecision = { readonly kind: 'done'; readonly cell: Cell | null } | { readonly kind: 'unsettled' };
 
 export function decideRead(replies: readonly Holding[], config: Config): ReadDecision {
@@ -24,8 +20,15 @@ export function decideRead(replies: readonly Holding[], config: Config): ReadDec
 }
 
 /**
- * A member that holds something else has forgotten what is later than the choice: perhaps this key, after the choice
- * was erased. Not while a quorum holds the choice: it would have met the tombstone.
+ * Whether the choice may have been erased and purged while the read was running (4.2). A read obtains no promises, so
+ * its replies describe different moments:
+ *
+ * 1. X is erased before the read starts, but the tombstone has not reached C.
+ * 2. C replies with X and the hint that X was chosen.
+ * 3. The tombstone reaches C, and all members purge the key.
+ * 4. A replies that it has nothing, so X is the choice. Only A's low-water mark reveals the purge.
+ *
+ * This cannot happen if a quorum reports the choice, because one of its members would have had the tombstone.
  */
 function mayBeForgotten({ acceptedAt, fast }: Choice, replies: readonly Holding[], config: Config): boolean {
   let holders = 0;

@@ -1,9 +1,9 @@
 /**
- * Epochs and state transfer (PROTOCOL.md, 7): which members vote in a configuration, which members are enough to copy
- * from, and how their states are merged.
+ * Epochs and state transfer (PROTOCOL.md, 7): which members vote in a configuration, which members suffice as sources,
+ * and how the states of the sources are combined.
  *
- * The invariant: of the members that are complete, at most `members - quorum` lack any chosen value. So any
- * `transferQuorum` of them hold every chosen value, and include a member of every quorum.
+ * The invariant is that at most `members - quorum` complete members lack any given chosen value. Any `transferQuorum`
+ * complete members therefore hold every chosen value between them, and intersect every quorum.
  */
 import { KeyMap } from '../key-map.ts';
 import type { Acceptor } from './acceptor.ts';
@@ -13,10 +13,10 @@ import { joined } from './entries.ts';
 import type { Ballot, Config, Entry, Holding, Key, KeyedEntry, MemberId } from './messages.ts';
 import { choice, placeOf, quorumSize, type Choice } from './quorum.ts';
 
-/** How far a member's tables reach. */
+/** How current a member's tables are. */
 export interface Progress {
   readonly id: MemberId;
-  /** The epoch in which it bootstrapped or last finished a state transfer; 0 if it has no usable tables. */
+  /** The epoch in which the member bootstrapped or last finished a state transfer; 0 if it has no usable tables. */
   readonly syncedEpoch: number;
 }
 
@@ -29,19 +29,20 @@ export function transferQuorum({ members, size }: Pick<Config, 'members' | 'size
   return members.length - quorumSize(size) + 1;
 }
 
-/** Whether it is a member that has finished every state transfer that the configuration requires. */
+/** Whether the node is a member and has finished every state transfer that the configuration requires. */
 export function isComplete(config: Config, { id, syncedEpoch }: Progress): boolean {
   return hasMember(config, id) && syncedEpoch >= config.syncEpoch;
 }
 
-/** Whether this very configuration continues with whatever its members hold. */
+/** Whether this configuration results from a `restart` or `force`, and so continues with whatever its members hold. */
 export function isReset(config: Config): boolean {
   return config.resetEpoch === config.epoch;
 }
 
 /**
- * A complete member votes. So does a member that was complete in the previous epoch, while its transfer runs: a
- * quorum of the new epoch still intersects every quorum of the previous one. A second such step would break that.
+ * A complete member votes. So does a member that was complete in the previous epoch, during its state transfer, because
+ * a quorum of the new epoch still intersects every quorum of the previous one (7.6). That does not hold across two
+ * steps: X is chosen at A, B and C of five members, A and then B are removed, and D and E form a quorum without X.
  */
 export function mayVote(config: Config, member: Progress): boolean {
   if (isComplete(config, member)) return true;
@@ -49,8 +50,8 @@ export function mayVote(config: Config, member: Progress): boolean {
 }
 
 /**
- * Moves an acceptor to a decided configuration, which seals it: it refuses the requests of older epochs from now on.
- * A durable member has stored the configuration and `syncedEpoch` before.
+ * Moves an acceptor to a decided configuration. This seals it: from now on it refuses the requests of older epochs. A
+ * durable member must store the configuration and `syncedEpoch` first.
  */
 export function adopt(acceptor: Acceptor, config: Config, syncedEpoch: number): void {
   const progress = { id: acceptor.me.id, syncedEpoch };
@@ -62,8 +63,9 @@ export function adopt(acceptor: Acceptor, config: Config, syncedEpoch: number): 
 }
 
 /**
- * The nodes to copy from, or null if the candidates are not enough. Earlier candidates are preferred. Each source must
- * adopt the configuration before it serves, or a quorum of an older epoch could still choose a value after the copy.
+ * Returns the nodes to copy from, or null if the candidates do not suffice (7.5). Earlier candidates are preferred.
+ * Each source must adopt the configuration before it serves (7.3). Otherwise: D copies from B and C, A and C then
+ * choose X in the old epoch, and the new quorum of B and D lacks X.
  */
 export function selectSources<T extends Progress>(config: Config, candidates: readonly T[]): readonly T[] | null {
   const completeIn = (one: Config): readonly T[] | null => {
@@ -77,15 +79,15 @@ export function selectSources<T extends Progress>(config: Config, candidates: re
   return members.length === config.members.length ? members : null;
 }
 
-/** What one source holds for some range of keys. */
+/** The state of one source for a range of keys. */
 export interface SourceState {
   readonly floor: Ballot;
   readonly entries: Iterable<KeyedEntry>;
 }
 
 /**
- * Merges what the sources hold for the same range of keys into the acceptor, and returns the keys whose entries have
- * changed. Registers are independent, so ranges can be read at different times. The acceptor may vote meanwhile.
+ * Applies the sources' states for one range of keys to the acceptor, and returns the keys whose entries changed (7.4).
+ * Registers are independent, so different ranges can be read at different times, and the acceptor may vote meanwhile.
  * `ownKeys` are the keys that the acceptor already has in that range.
  */
 export function merge(
@@ -104,14 +106,15 @@ export function merge(
     unlisted.delete(key);
     if (held !== null && mergeKey(acceptor, key, held, isReset(config))) changed.push(key);
   }
-  // All sources may have purged a key whose tombstone this member still has. It must learn that from their floor.
+  // The acceptor's own keys need the sources' low-water mark too. Otherwise: all sources have purged a later value of
+  // the key, this member still has an older tombstone, and a retry that finds only that tombstone is applied again.
   for (const key of unlisted.keys()) if (mergeKey(acceptor, key, [NOTHING_HELD], isReset(config))) changed.push(key);
   return changed;
 }
 
 /**
- * The floor of a table that may have lost data before that epoch. A change may have been applied and then lost, so its
- * retry must end as `unknown` (3.13) instead of finding that it was never applied.
+ * Returns the low-water mark of a table that may have lost data before `epoch`. A change may have been applied and then
+ * lost, so its retry must end as `unknown` (3.13) instead of concluding that it was never applied.
  */
 export function floorAfterLoss(epoch: number): Ballot {
   return epoch === 0 ? ZERO : { epoch, round: 0, proposer: 0 };
@@ -120,7 +123,7 @@ export function floorAfterLoss(epoch: number): Ballot {
 function mergeKey(acceptor: Acceptor, key: Key, held: readonly Holding[], isLossy: boolean): boolean {
   const chosen = choice(held) ?? (isLossy ? highestFast(held) : null);
   const own = acceptor.keys.get(key);
-  // A retry learns from `floorBefore` that the key may have been purged (3.13), so the highest one must be passed on.
+  // A retry learns from `lowWaterBefore` that the key may have been purged (3.13), so the highest mark is kept.
   const floorOf = (one: Holding): Ballot => (isLossy || one === NOTHING_HELD ? acceptor.floor : one.floorBefore);
   const floorBefore = held.map(floorOf).reduce(maxFloor, own?.floorBefore ?? acceptor.floor);
   if (chosen !== null && (own === undefined || isLossy || !isNewest(own, chosen))) {
@@ -134,6 +137,10 @@ function mergeKey(acceptor: Acceptor, key: Key, held: readonly Holding[], isLoss
   return true;
 }
 
+/**
+ * Whether the member's own acceptance takes precedence over the choice among the sources. Without this check: the
+ * member reads X from its sources, then accepts a later change Y, and the state transfer puts X back.
+ */
 function isNewest(own: Entry, chosen: Choice): boolean {
   return !isZero(own.acceptedAt) && (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt)));
 }
@@ -152,7 +159,7 @@ function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[
   };
 }
 
-/** After a reset, a member without a fast value may have lost it, so the value is kept even if it is not unanimous. */
+/** After a reset, a member may have lost its copy of a chosen fast value, so the value is kept without unanimity. */
 function highestFast(held: readonly Holding[]): Choice | null {
   let best: Holding | null = null;
   for (const one of held) {
