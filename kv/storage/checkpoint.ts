@@ -4,7 +4,7 @@ import { frameOf } from './batches.ts';
 import { RecordWriter } from './records.ts';
 import type { Table } from './table.ts';
 
-/** The thread does other work between two batches. */
+/** The bounds of the batch size. The thread does other work between two batches. */
 const BATCH_BYTES_MIN = 256 * 1024;
 const BATCH_BYTES_MAX = 64 * 2 ** 20;
 

@@ -20,7 +20,7 @@ const HARD_STATE = 'hard-state';
 const TABLES = 'buckets';
 /** Development versions kept their state in this file. */
 const OLD_HARD_STATE = 'record.json';
-/** The previous OS process may still be exiting. */
+/** Extends the disk timeout while locking, because the previous OS process may still be exiting. */
 const LOCK_POLLS = 10;
 
 export class DataDirectory {

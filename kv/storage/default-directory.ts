@@ -22,11 +22,14 @@ function home(): string {
 }
 
 /**
- * The default data directory of a node.
+ * Returns the default data directory of a node: the percent-encoded node name under `$XDG_STATE_HOME/quorate`, or under
+ * `~/.local/state/quorate` if that variable is unset, empty or relative. `environment` defaults to `process.env`.
  *
  * ```ts
  * const dataDir = defaultDataDir('n1@127.0.0.1');
  * ```
+ *
+ * @throws `state_unusable` if the home directory is needed and the user has none
  */
 export function defaultDataDir(nodeName: string, environment?: NodeJS.ProcessEnv): string {
   return join(userDataDirectory(environment), encodeURIComponent(nodeName));

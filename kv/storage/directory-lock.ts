@@ -20,11 +20,11 @@ import { randomId } from '../common/random-id.ts';
 const PREFIX = 'lock-';
 /** Only such files are removed, because the application may keep its own files in the directory. */
 const SOCKET_NAME = /^lock-\d+-[\da-f]{16}$/;
-/** A killed process can take seconds to exit if it has a lot of memory or the machine is busy. */
+/** How long to wait for the lock. A killed process can take seconds to exit if it is large or the machine is busy. */
 const TIMEOUT_MS = 4000;
 const RETRY_MS = 50;
 const CONTEND_MS = 10;
-/** The other socket may be that of the holder, which never steps back. */
+/** The wait for a contender is limited, because the other socket may be that of the holder, which never steps back. */
 const CONTEND_POLLS = 30;
 /** The longest socket path that works on every platform. */
 const ADDRESS_MAX = 100;

@@ -1,5 +1,5 @@
 /**
- * What a member holds for a key, as bytes: in its answers, in snapshots, on its disk, and in memory while it sleeps.
+ * The binary encoding of an acceptor's entries, as used in replies, state transfers, files and the packed key table.
  */
 import { TermWriter } from '../../runtime/internal.ts';
 import { isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
@@ -29,16 +29,17 @@ export function writeHolding(writer: TermWriter, holding: Holding): void {
   writeBallot(writer, floorBefore);
   if (cell === null) return;
   writeBallot(writer, acceptedAt);
-  // of what is known to be chosen nobody counts the acceptances: so members that have the same say the same
+  // The epoch is irrelevant once the cell is known to be chosen. Without it, equal cells have equal bytes on all
+  // members.
   writeCount(writer, chosen ? 0 : acceptedEpoch);
   writeCell(writer, cell);
 }
 
-/** What a member holds that has only promised has no ballot, no cell, and nothing more. */
+/** Throws `bad_frame`. A member that has only promised sends nothing after its low-water mark. */
 export function readHolding(reader: FieldReader): Holding {
   const bits = reader.u8();
   const isAccepted = (bits & ACCEPTED) !== 0;
-  if (bits > HOLDING_BITS || (bits !== 0 && !isAccepted)) throw malformed('what a member holds');
+  if (bits > HOLDING_BITS || (bits !== 0 && !isAccepted)) throw malformed('invalid entry flags');
   const floorBefore = readBallot(reader);
   if (!isAccepted) return { acceptedAt: ZERO, fast: false, cell: null, chosen: false, acceptedEpoch: 0, floorBefore };
   const acceptedAt = readBallot(reader);
@@ -48,10 +49,10 @@ export function readHolding(reader: FieldReader): Holding {
   return { acceptedAt, fast: (bits & FAST) !== 0, cell, chosen: (bits & CHOSEN) !== 0, acceptedEpoch, floorBefore };
 }
 
-/** Observations are never kept, nor handed on. */
+/** The part of an entry that is stored and transferred. It excludes the observation. */
 type Standing = Holding & { readonly promised: Ballot };
 
-/** In snapshots and on disks. */
+/** Writes a key and its entry for a state transfer or a file. */
 export function writeEntry(writer: TermWriter, key: string, entry: Standing): void {
   writeText(writer, key);
   writeStanding(writer, entry);
@@ -68,7 +69,7 @@ export function readEntry(reader: FieldReader): KeyedEntry {
   return [key, readStanding(reader)];
 }
 
-/** All that are left. */
+/** Reads entries until the end of the input. */
 export function readEntries(reader: FieldReader): KeyedEntry[] {
   return readRest(reader, readEntry);
 }
@@ -76,8 +77,8 @@ export function readEntries(reader: FieldReader): KeyedEntry[] {
 const packing: TermWriter = new TermWriter(4096);
 
 /**
- * An entry in as little room as there is: as behind its key in a snapshot, and then its observation if it has one.
- * The bytes are there until the next call.
+ * Encodes an entry for the packed key table: as `writeEntry` does without the key, followed by the observation if there
+ * is one. The returned bytes are valid until the next call.
  */
 export function packEntry(entry: Entry): TermWriter {
   packing.position = 0;

@@ -1,8 +1,8 @@
 /**
- * The parts of the register protocol as bytes: on the way to other members, in snapshots and on disks. Numbers take
- * seven bits a byte, texts (keys, encoded values) one byte a character.
+ * The binary encoding of ballots, cells and lifetimes, as used in messages, state transfers and files. Integers are
+ * varints with seven bits per byte. Strings (keys and encoded values) take one byte per character.
  *
- * Reading is strict, so that nothing malformed reaches a core. Every violation is a `bad_frame`.
+ * Decoding is strict, so that malformed data never reaches the protocol logic. Every violation throws `bad_frame`.
  */
 import {
   KEY_COST,
@@ -20,30 +20,32 @@ import { isZero, ZERO } from '../paxos/ballot.ts';
 import { HISTORY_MAX, withLife } from '../paxos/change.ts';
 import type { Ballot, Cell, Guard, Lifetime } from '../paxos/messages.ts';
 
-/** A node counts on from every round that it hears of, and the result must remain a safe integer. */
+/**
+ * The highest round that is accepted. A node continues from any round that it receives, and must stay a safe integer.
+ */
 export const ROUND_MAX: number = 2 ** 52;
 
 export function malformed(what: string): WireError {
-  return new WireError(`a register message does not have the form of the protocol: ${what}`, 0);
+  return new WireError(`Malformed message of the key-value store: ${what}`, 0);
 }
 
-/** What this node wrote it can read, however many atoms it has. */
+/** Data that this node wrote is exempt from the limit on the number of atoms. */
 const OWN = { isOwnNode: true, atoms: OWN_ATOMS };
 
-/** Reads the parts one after the other. */
+/** Reads fields in sequence. */
 export class FieldReader extends TermReader {
-  /** Values are passed over, and read as an empty text: who only checks what came needs no copies of them. */
+  /** Whether values are skipped and read as empty strings. This saves copies when the input is only validated. */
   skimsValues = false;
 
-  /** `isOwn`: another thread of this node, or this node's disk, and not somebody else wrote it. */
+  /** `isOwn` means that the bytes come from this node's threads or disk, not from a peer. */
   constructor(bytes: Uint8Array, isOwn = false) {
     super(bytes, 0, bytes.length, isOwn ? OWN : undefined);
   }
 
-  /** For what was read before, or written here. */
+  /** Creates a reader for bytes that were already validated, or that this node wrote. */
   static again(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
     const reader = new FieldReader(bytes, true);
-    // it costs nothing, but must mean what it meant when it was judged
+    // The limits are skipped, but the bytes must decode to the same terms as when they were validated.
     reader.isOwnNode = false;
     reader.position = start;
     reader.end = end;
@@ -55,16 +57,16 @@ export class FieldReader extends TermReader {
   }
 }
 
-/** What bytes in a message say, and nothing more. Throws `bad_frame`. */
+/** Decodes a binary field of a message. Throws `bad_frame` if it is not a `Uint8Array` or has trailing bytes. */
 export function readAll<T>(bytes: unknown, read: (reader: FieldReader) => T): T {
-  if (!(bytes instanceof Uint8Array)) throw malformed('what are no bytes');
+  if (!(bytes instanceof Uint8Array)) throw malformed('a field that is not a binary');
   const reader = new FieldReader(bytes);
   const found = read(reader);
-  if (!reader.isAtEnd) throw malformed('bytes behind the end');
+  if (!reader.isAtEnd) throw malformed('trailing bytes');
   return found;
 }
 
-/** What `write` writes, as bytes of its own. */
+/** Returns the output of `write` in a buffer of its own. */
 export function fieldsOf(write: (writer: TermWriter) => void): Uint8Array {
   const writer = new TermWriter(256);
   write(writer);
@@ -73,7 +75,7 @@ export function fieldsOf(write: (writer: TermWriter) => void): Uint8Array {
 
 const LOW_BITS = 0x80;
 
-/** A whole number from 0 to 2^53 - 1. */
+/** Writes an integer from 0 to 2^53 - 1 as a varint. */
 export function writeCount(writer: ByteWriter, count: number): void {
   writer.reserve(8);
   const { buffer } = writer;
@@ -111,7 +113,7 @@ function readRound(reader: FieldReader): number {
   return round;
 }
 
-/** A text of characters up to U+00FF. */
+/** Writes a Latin-1 string, preceded by its length. */
 export function writeText(writer: ByteWriter, text: string): void {
   const { length } = text;
   writeCount(writer, length);
@@ -133,11 +135,11 @@ export function writeFlag(writer: ByteWriter, flag: boolean): void {
 
 export function readFlag(reader: TermReader): boolean {
   const byte = reader.u8();
-  if (byte > 1) throw malformed('what is neither true nor false');
+  if (byte > 1) throw malformed('an invalid boolean');
   return byte === 1;
 }
 
-/** The proposer's number is random: all of its 53 bits are used, and it takes 7 bytes. */
+/** The proposer's number has 53 random bits, so it takes a fixed 7 bytes. `ZERO` takes one byte. */
 export function writeBallot(writer: ByteWriter, { epoch, round, proposer }: Ballot): void {
   writeCount(writer, epoch);
   if (epoch === 0) return;
@@ -156,11 +158,13 @@ export function readBallot(reader: FieldReader): Ballot {
   const round = readRound(reader);
   const high = reader.u16() * 2 ** 8 + reader.u8();
   const proposer = high * 2 ** 32 + reader.u32();
-  if (!Number.isSafeInteger(proposer)) throw malformed('the number of a proposer');
+  if (!Number.isSafeInteger(proposer)) throw malformed('an invalid proposer number');
   return { epoch, round, proposer };
 }
 
-/** Reads elements until the bytes end. They take far more room in memory, so they count towards a message's cost. */
+/**
+ * Reads elements until the end of the input. Each counts toward the message's memory limit, as it grows when decoded.
+ */
 export function readRest<T>(reader: FieldReader, read: (reader: FieldReader) => T): T[] {
   const list: T[] = [];
   for (; !reader.isAtEnd; reader.spend(KEY_COST)) list.push(read(reader));
@@ -200,7 +204,7 @@ export function writeCell(writer: TermWriter, cell: Cell): void {
   if (value !== null) writeText(writer, value);
 }
 
-/** Changes mostly come in runs of one proposer: of such a ballot it is only said how far below the one before it is. */
+/** Consecutive changes often have the same proposer. Such a ballot is written as the difference between the rounds. */
 function writeHistory(writer: ByteWriter, history: readonly Ballot[]): void {
   writeCount(writer, history.length);
   let newer = ZERO;
@@ -214,11 +218,11 @@ function writeHistory(writer: ByteWriter, history: readonly Ballot[]): void {
 
 function readHistory(reader: FieldReader): Ballot[] {
   const length = readCount(reader);
-  if (length > HISTORY_MAX) throw malformed('a cell that remembers more changes than a cell does');
+  if (length > HISTORY_MAX) throw malformed('a cell history that is too long');
   const history: Ballot[] = [];
   for (let b = ZERO; history.length < length; history.push(b)) {
     const below = readCount(reader);
-    if (below > b.round) throw malformed('a round below the first');
+    if (below > b.round) throw malformed('a negative round');
     b = below === 0 ? readBallot(reader) : { epoch: b.epoch, round: b.round - below, proposer: b.proposer };
   }
   return history;
@@ -228,7 +232,7 @@ const NO_HISTORY: readonly Ballot[] = [];
 
 export function readCell(reader: FieldReader): Cell {
   const bits = reader.u8();
-  if (bits > CELL_BITS || (bits & (LIVE | ONCE)) === ONCE) throw malformed('the kind of a cell');
+  if (bits > CELL_BITS || (bits & (LIVE | ONCE)) === ONCE) throw malformed('invalid cell flags');
   const created = readBallot(reader);
   const historyCut = (bits & HISTORY) === 0 ? ZERO : readBallot(reader);
   const history = (bits & HISTORY) === 0 ? NO_HISTORY : readHistory(reader);
@@ -296,20 +300,20 @@ export function writeLifetime(writer: TermWriter, { pid, node, key, until, ancho
 
 export function readLifetime(reader: FieldReader): Lifetime {
   const bits = reader.u8();
-  if (bits > LIFETIME_BITS) throw malformed('the kind of a lifetime');
+  if (bits > LIFETIME_BITS) throw malformed('invalid lifetime flags');
   const pid = (bits & PID) === 0 ? null : readPid(reader);
   const node = (bits & NODE) === 0 ? null : reader.term();
-  if (node !== null && typeof node !== 'string') throw malformed('the node of a lifetime');
+  if (node !== null && typeof node !== 'string') throw malformed('an invalid node name in a lifetime');
   const key = (bits & KEY) === 0 ? null : { key: readText(reader), created: readBallot(reader) };
   const until = (bits & UNTIL) === 0 ? null : reader.term();
   if (until !== null && (typeof until !== 'number' || !Number.isFinite(until)))
-    throw malformed('the time of a lifetime');
+    throw malformed('an invalid expiry in a lifetime');
   if ((bits & ANCHOR) !== 0) return { pid, node, key, until, anchor: readPid(reader) };
   return { pid, node, key, until };
 }
 
 function readPid(reader: TermReader): Pid {
   const pid = reader.term();
-  if (!isPid(pid)) throw malformed('the pid of a lifetime');
+  if (!isPid(pid)) throw malformed('an invalid pid in a lifetime');
   return pid;
 }

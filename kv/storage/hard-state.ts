@@ -2,6 +2,7 @@
 import { ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Config, MemberId, NodeName } from '../paxos/messages.ts';
 
+/** Where a node keeps its keys: on `disk`, where they survive a restart, or only in `memory`. */
 export type StorageKind = 'memory' | 'disk';
 
 export interface ClusterConfig extends Config {

@@ -14,7 +14,7 @@ import { WriteAheadLog, type Segment } from './wal.ts';
 /** Compaction starts when the obsolete bytes exceed both this size and this share of the tables to be written. */
 const WASTE_BYTES_MIN = 4 * 2 ** 20;
 const WASTE_SHARE = 0.5;
-/** Each restart adds a segment. */
+/** Compaction also starts at this number of segments, because each restart adds one. */
 const SEGMENTS_MAX = 16;
 
 export interface JournalOptions {

@@ -32,7 +32,7 @@ const END = 8;
 export type TableRecord =
   | StoredRecord
   | { readonly kind: 'floor'; readonly floor: Ballot; readonly clock: number }
-  /** It may be lost. It only spares the member from settling every key after a restart. */
+  /** The chosen hint, which may be lost. It only spares the member from settling every key after a restart. */
   | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot };
 
 /** Encodes the records of one batch. */

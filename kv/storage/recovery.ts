@@ -137,7 +137,7 @@ class Recovery implements Replay {
     return { end, size: file.size, batches, lastBatch };
   }
 
-  /** The thread also serves the node's connections. */
+  /** Yields to the event loop at intervals, because this thread also serves the node's connections. */
   async #pause(): Promise<void> {
     if (this.#env.now() - this.#pausedAtMs < TURN_MS) return;
     this.#onProgress();

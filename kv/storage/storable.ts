@@ -1,7 +1,7 @@
 /**
- * Keys and cells, judged wherever they arrive: callers are held to the same limits on their own node, but a node with a
- * fault, or of somebody else, is not. Answers too: a proposer writes what it has heard to the member beside it, which
- * trusts it. Everything wrong is a `bad_frame`.
+ * Validates keys and cells that arrive from other nodes. Callers are held to the same limits on their own node, but a
+ * faulty or hostile node may ignore them. Replies are validated too, because a proposer writes the cells that it
+ * receives to its own node's acceptor, which trusts it. Every violation throws `bad_frame`.
  */
 import { isUtf8 } from 'node:buffer';
 import { canonicalKey, decodeCanonicalKey } from '../../runtime/internal.ts';
@@ -19,13 +19,15 @@ export const PROBE_KEY: Key = '';
 const BINARY = 'm';
 const BINARY_HEAD = 5;
 
-/** `keys`: those that are in the table, and were judged. Only a Prepare or an Accept makes a new one. */
+/**
+ * Validates a Prepare or an Accept, the only requests that create entries. The keys in `keys` are known to be valid.
+ */
 export function assertStorable(message: RegisterRequest, keys: { has(key: Key): boolean }): void {
   if (message.kind !== 'prepare' && message.kind !== 'accept') return;
   assertHeld(message.key, message.kind === 'accept' ? message.cell : message.fast, keys.has(message.key));
 }
 
-/** Of a snapshot, or a list. */
+/** Validates an entry from a state transfer or a key listing. */
 export function assertEntry([key, { cell }]: KeyedEntry): void {
   assertHeld(key, cell);
 }
@@ -40,14 +42,14 @@ export function assertCell({ value, bind, guard }: Cell): void {
   if (guard !== undefined) assertKey(guard.lock);
   if (bind === null) return;
   if (bind.key !== null) assertKey(bind.key.key);
-  if (bind.node !== null && !isName(bind.node)) throw malformed('the node of a bind');
+  if (bind.node !== null && !isName(bind.node)) throw malformed('an invalid node name in a lifetime');
 }
 
 export function assertKey(key: Key): void {
-  if (!isKey(key)) throw malformed('a key that is none, or longer than one may be');
+  if (!isKey(key)) throw malformed('a key that is invalid or too long');
 }
 
-/** A key is the canonical encoding of a term. */
+/** Whether the string is the canonical encoding of a term, and within the size limit. */
 export function isKey(key: Key): boolean {
   if (key.length > VALUE_BYTES_MAX) return false;
   if (key.startsWith(BINARY)) return isText(key);
@@ -59,7 +61,7 @@ export function isKey(key: Key): boolean {
   }
 }
 
-/** Nearly all keys are texts: UTF-8, after the number of its bytes. */
+/** The fast path for string keys, which are the most common: a tag, a length in bytes, and valid UTF-8. */
 function isText(key: Key): boolean {
   let size = 0;
   for (let i = 1; i < BINARY_HEAD; i++) size = size * 256 + key.charCodeAt(i);

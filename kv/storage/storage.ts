@@ -1,6 +1,12 @@
 /**
- * The tables of a member, one per bucket. They live on the thread of the cluster service. A memory node has the same
- * tables without a journal.
+ * The tables of a member, one per bucket. They live on the thread of the cluster service. A node with memory storage
+ * has the same tables without a journal.
+ *
+ * Invariants:
+ *
+ * - A `whenSynced` callback runs only when all earlier changes would survive a power loss.
+ * - All tables adopt a configuration in the same step, and only after the hard state that contains it is durable.
+ * - After the first failure, no table votes and nothing more is acknowledged.
  */
 import type { Env } from '../../runtime/index.ts';
 import { KeyMap } from '../key-map.ts';
@@ -13,7 +19,7 @@ import type { TableRecord } from './records.ts';
 import { NOTHING_RECOVERED, recover, type Recovered } from './recovery.ts';
 import { Table } from './table.ts';
 
-/** While more than this waits for the disk, the member takes no new values. */
+/** While more than this many bytes wait for the disk, the member accepts no new values. */
 const PENDING_BYTES_MAX = 256 * 2 ** 20;
 
 /** The keys that have changed, by bucket. */
@@ -32,7 +38,7 @@ export interface StorageOptions {
 }
 
 export class Storage {
-  /** Each of these is told about every changed key, for a node that is copying the tables (PROTOCOL.md, 7.9). */
+  /** Every changed key is added to each of these, for the nodes that are copying the tables (PROTOCOL.md, 7.9). */
   readonly trackers: Set<Changes> = new Set();
   readonly #options: StorageOptions;
   readonly #tables: Map<string, Table> = new Map();
@@ -69,7 +75,7 @@ export class Storage {
     return this;
   }
 
-  /** The epoch that the tables have adopted; 0 before the first `adopt`, and after the end. */
+  /** The epoch that the tables have adopted; 0 before the first `adopt`, and after a failure or `close`. */
   get epoch(): number {
     return this.#isOpen ? (this.#config?.epoch ?? 0) : 0;
   }
@@ -90,7 +96,9 @@ export class Storage {
     return this.#tables;
   }
 
-  /** The table of a bucket, which is created if necessary. Null before the first `adopt`, and after the end. */
+  /**
+   * Returns a bucket's table, creating it if necessary. Null before the first `adopt`, and after a failure or `close`.
+   */
   tableOf(bucket: string): Table | null {
     const config = this.#config;
     if (config === null || !this.#isOpen) return null;

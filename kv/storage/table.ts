@@ -18,7 +18,7 @@ export interface StoredAcceptor extends Acceptor {
 export class Table {
   readonly info: TableInfo;
   readonly acceptor: StoredAcceptor;
-  /** It increases whenever the bucket's acceptor process must start over with this table. */
+  /** Increases whenever the bucket's acceptor process must start over with this table. */
   revision = 0;
   /** The newest checkpoint: its log segment, and `keys.bytes` when it was written. */
   checkpoint: { readonly segment: number; readonly bytes: number } | null = null;
@@ -37,7 +37,7 @@ export class Table {
     if (mayHaveShrunk || acceptor.active !== active || acceptor.isComplete !== isComplete) this.revision += 1;
   }
 
-  /** The table is not used any more. */
+  /** Stops the table from voting, because it was closed or destroyed. */
   retire(): void {
     this.acceptor.active = false;
     this.revision += 1;

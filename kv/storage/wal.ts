@@ -12,7 +12,7 @@ import { RecordWriter } from './records.ts';
 import { withTimeout } from './timeout.ts';
 
 const WATERMARK_MS = 100;
-/** A batch gets one more poll before its timeout for each so many bytes. */
+/** The timeout of a write is extended by one poll for every this many bytes. */
 const BYTES_PER_POLL = 8 * 2 ** 20;
 
 /** Where a log continues after a restart. */
@@ -36,7 +36,7 @@ export interface LogEvents {
 }
 
 export class WriteAheadLog {
-  /** After writing to it, call `flushSoon`. */
+  /** The records of the next batch. After writing to it, call `flushSoon`. */
   readonly records: RecordWriter = new RecordWriter();
   /** Records that may be lost. They go with the next batch and never cause one. */
   readonly hints: RecordWriter = new RecordWriter();

@@ -13,7 +13,7 @@ import { TextMap } from './text-map.ts';
 
 /** The cache is direct-mapped. It is large enough that a key is rarely evicted in the middle of an operation. */
 const SLOT_BITS = 12;
-/** Flushing more than this would block the thread for too long. */
+/** The size limit of the cache. Flushing a larger cache would block the thread for too long. */
 const CACHED_BYTES_MAX = 4 * 1024 * 1024;
 /** `from` stops at the end of the shard in which it has reached this size. */
 const PART_BYTES = 1024 * 1024;
@@ -21,7 +21,7 @@ const PART_BYTES = 1024 * 1024;
 interface Cached {
   readonly key: Key;
   readonly hash: number;
-  /** It takes precedence over the packed entry. */
+  /** The current entry, which takes precedence over the packed one. */
   entry: Entry;
   /** What this entry currently contributes to the totals of the table. */
   bytes: number;

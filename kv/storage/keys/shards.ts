@@ -8,12 +8,12 @@ import { Cursor, type Frozen } from './block.ts';
 
 export const SHARDS = 256;
 
-/** It has 30 bits, so that V8 stores it as a small integer. */
+/** The hash of a key. It has 30 bits, so that V8 stores it as a small integer. */
 export function hashOf(key: Key): number {
   return hashText(key) & (2 ** 30 - 1);
 }
 
-/** A listing of all keys proceeds shard by shard. */
+/** The shard of a key. A listing of all keys proceeds shard by shard. */
 export function shardAt(key: Key): number {
   return hashOf(key) % SHARDS;
 }

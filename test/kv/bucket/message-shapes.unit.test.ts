@@ -262,6 +262,6 @@ test('a cell in a reply is validated like a cell in a request', () => {
   const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
   for (const kind of ['promise', 'state'] as const) {
     const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });
-    assert.throws(() => readOneReply(term), /a key that is none/);
+    assert.throws(() => readOneReply(term), /a key that is invalid/);
   }
 });

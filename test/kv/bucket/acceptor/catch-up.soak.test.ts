@@ -54,7 +54,7 @@ test('a member that catches up asks again after it has received a malformed key 
     await cluster.restart(n3);
     await cluster.until(() => localBucket(n3.quorate.node.scheduler, 'PaxosKV')?.acceptor?.core.keys.size === 1);
     assert.ok(spoilt > 2);
-    assert.doesNotMatch(cluster.story.join(), /bad_frame|form of the protocol/);
+    assert.doesNotMatch(cluster.story.join(), /bad_frame|Malformed message/);
   }));
 
 interface WithFull {
