@@ -18,13 +18,14 @@ import { MEMBERSHIP_ERRORS, refusal } from './error-messages.ts';
 import type { ClusterRequest } from './state.ts';
 
 const REQUEST_MS = 60_000;
-/** How long the answer may take after the service has given up. */
+/** The extra time that the reply may take after the request has timed out in the service. */
 const ANSWER_MS = 5000;
 
+/** The options of a request that changes the cluster. */
 export interface RequestOptions {
-  /** Default 60 s. */
+  /** How long to wait, in milliseconds. Default: 60,000. Rejects with `timeout`; completed steps remain in effect. */
   readonly timeoutMs?: number;
-  /** Rejects with `aborted`. Completed steps remain in effect. */
+  /** Cancels the request, which then rejects with `aborted`. Completed steps remain in effect. */
   readonly signal?: AbortSignal;
 }
 

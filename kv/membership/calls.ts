@@ -25,9 +25,9 @@ import { isTransferQuery, type Expectation, type TransferAnswer, type TransferQu
 
 export type ClusterCall =
   | Call<{ readonly kind: 'status' }, ClusterStatus>
-  /** The process gets `ClusterNews` as casts from now on. */
+  /** Subscribes the process, which receives `ClusterNews` as casts from now on. */
   | Call<{ readonly kind: 'watchCluster'; readonly pid: Pid }, ClusterStatus>
-  /** It is answered when it has finished, was refused or has timed out. `token` identifies it for `withdraw`. */
+  /** The reply comes when the request has finished, was refused or timed out. `token` identifies it for `withdraw`. */
   | Call<
       {
         readonly kind: 'request';
@@ -48,7 +48,7 @@ export const isClusterCall: Shape = union({
   request: {
     timeoutMs: isWait,
     token: optional(isId),
-    // A shared request becomes part of this node's status as it came.
+    // Unknown fields are refused, because a shared request becomes part of this node's status unchanged.
     request: union(
       {
         ...SHARED_REQUESTS,
@@ -73,7 +73,7 @@ export interface BucketUp {
 
 export type ClusterCast =
   | BucketUp
-  /** The process gets a `ViewCast` now, and whenever the view changes. */
+  /** Subscribes the process, which receives a `ViewCast` now and whenever the view changes. */
   | { readonly kind: 'watchBucket'; readonly bucket: string; readonly pid: Pid }
   | { readonly kind: 'withdraw'; readonly token: string }
   | { readonly kind: 'discovered'; readonly names: readonly NodeName[]; readonly failure: string | null }

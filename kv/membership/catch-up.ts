@@ -91,12 +91,12 @@ function beginTransfer(state: State, roster: Roster, context: Context): void {
   context.effects.push({ kind: 'startTransfer', transfer: { ...state.transfer }, config });
 }
 
-/** Nodes that are shutting down come last. */
+/** Returns the healthy nodes, with those that are shutting down last. */
 function possibleSources({ healthy }: Roster): NodeStatus[] {
   return healthy.sort((a, b) => Number(a.isStopping) - Number(b.isStopping));
 }
 
-/** False if the transfer is of no use any more. */
+/** Advances the transfer to its next phase if possible. Returns false if the transfer must be canceled. */
 function continueTransfer(state: State, transfer: Transfer, roster: Roster, { effects }: Context): boolean {
   const { config } = roster;
   if (state.trouble !== null) return false;

@@ -78,14 +78,14 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   protected override readonly tells: Shape = isClusterCast;
   #env!: Env;
   #replica!: Replica;
-  /** It replaces `#replica` with the input `tookOver`. */
+  /** The replica that replaces `#replica` when the input `tookOver` is handled. */
   #nextReplica!: Replica;
   #state!: State;
   #subscribers!: Subscribers;
   #transferServer!: TransferServer;
   #statusLog!: StatusLog;
   #logLimit!: LogLimit;
-  /** Results of work in the background. */
+  /** The results of background work, which wait to be passed to the state machine. */
   readonly #inbox: Input[] = [];
   /** The cluster services of the peers, by node. */
   readonly #peers: Map<NodeName, Pid> = new Map();
@@ -95,9 +95,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #requestsOpened = 0;
   #transfer: RunningTransfer | null = null;
   #timer: { readonly ref: Ref; readonly afterMs: number } | null = null;
-  /** The names that the runtime has reserved; null while it must be asked again. */
+  /** The node names that the runtime has reserved, joined by commas. Null if the runtime must be asked again. */
   #reserved: string | null = null;
-  /** Increases whenever the tables may have changed their role. */
+  /** Increases whenever the tables, their configuration or their synced epoch have changed. */
   #revision = 0;
   #adopted: readonly unknown[] = [];
 
@@ -122,7 +122,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       () => null,
       (error: StateError) => error,
     );
-    // Without other members there is nothing to serve from, and nothing to copy from.
+    // A single member cannot start without its tables, because no other node can serve the data or provide a copy.
     if (failure !== null && (replica.saved.config?.members.length ?? 1) === 1) throw failure;
     this.#statusLog = new StatusLog(env.now());
     const settings = { ...options, leaseMs, buckets, mayBootstrap: options.mayBootstrap && own !== null };
@@ -136,7 +136,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     return Next.ok(null);
   }
 
-  /** The replica is closed when this process exits. */
+  /** Opens a replica that is closed when this process exits. */
   async #open(options: Omit<ReplicaOptions, 'name' | 'env'>): Promise<Replica> {
     const { self } = this;
     const replica = await Replica.open(innerOf(self).scheduler, { ...options, name: self.node, env: this.#env });
@@ -266,7 +266,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     return asker;
   }
 
-  /** Follows the contract in core.ts. */
+  /** Passes an input to the state machine, saves the hard state and performs the effects, as core.ts requires. */
   async #step(first: Input): Promise<void> {
     const state = this.#state;
     for (let input: Input | null = first; input !== null;) {
@@ -344,7 +344,9 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     }
   }
 
-  /** Saving first shows cheaply whether the disk works, before all tables are read. */
+  /**
+   * Reopens the tables. After a disk failure it saves the hard state first, as a cheap test of whether the disk works.
+   */
   async #openTables(): Promise<void> {
     const replica = this.#replica;
     replica.closeTables();

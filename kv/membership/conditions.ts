@@ -15,7 +15,7 @@ const REASON_GROUPS: readonly (readonly [hint: string, reasons: readonly string[
   ['timeout', ['setup_timeout', 'unreachable']],
 ];
 
-/** A host that is switched off looks the same, so these are reported only while there is no quorum. */
+/** A host that is switched off causes the same errors, so these hints are reported only while there is no quorum. */
 const NETWORK_HINTS = ['blocked', 'host_unknown', 'host_silent', 'timeout'];
 
 /** What the cluster is waiting for, and what is wrong with its nodes. */
@@ -89,7 +89,7 @@ export function bucketConditions(state: State, roster: Roster, bucket: string): 
   return voters.length - idle.length >= quorum ? [] : [{ code: 'bucket_without_quorum', bucket, nodes: namesOf(idle) }];
 }
 
-/** Settings that differ from the cluster's. Nothing waits for them. */
+/** Reports settings that differ from the cluster's. They do not block anything. */
 export function warnings({ settings }: State, { config, nodes }: Roster): Condition[] {
   const found: Condition[] = [];
   if (config.size !== settings.clusterSize && settings.takesAnySize !== true)

@@ -19,7 +19,7 @@ export type Step =
 
 /** A forced epoch skips this many, so that it is newer than any epoch that the lost members may have decided. */
 const FORCED_EPOCHS = 1_000_000;
-/** In microseconds this is the year 2096. It leaves room below `ROUND_MAX` even if the system time is absurd. */
+/** The highest first round, which is the year 2096 in microseconds. It is well below `ROUND_MAX`. */
 export const FIRST_ROUND_MAX = 4e15;
 
 export function firstConfig(
@@ -35,7 +35,7 @@ export function firstConfig(
 export function nextConfig(prev: ClusterConfig, step: Step): ClusterConfig {
   const epoch = prev.epoch + 1;
   const next = { ...prev, epoch, prev: withoutHistory(prev), ...changesOf(prev, step, epoch) };
-  // Fewer sources suffice from now on, so values that older epochs chose need more copies.
+  // If fewer sources suffice from now on, the values that older epochs chose need more copies (7.6).
   return transferQuorum(next) < transferQuorum(prev) ? { ...next, syncEpoch: epoch } : next;
 }
 
@@ -81,8 +81,8 @@ export function withStorageOf(
 }
 
 /**
- * For a configuration that starts without the data that came before it. The versions of that data are unknown, so new
- * versions continue from the system time (7.11).
+ * Sets the first round of a configuration that starts without the earlier data. The versions of that data are unknown,
+ * so new versions continue from the system time (7.11).
  */
 export function withFirstRound<T extends Config>(config: T, systemMs: number): T {
   return { ...config, firstRound: Math.max(config.firstRound, Math.min(Math.floor(systemMs) * 1000, FIRST_ROUND_MAX)) };

@@ -1,10 +1,11 @@
 /**
- * The membership of one node as a state machine without a clock or I/O. After each input it looks at the cluster as
- * a whole, asks the planner, and acts on the plan. Lost messages need no handling of their own: a status is sent
- * again after every reconnect, and rounds and transfers start over.
+ * The membership of one node, as a state machine without a clock or I/O. After each input it collects the statuses of
+ * all nodes, runs the planner, and acts on the plan. Lost messages need no special handling: a status is sent again
+ * after every reconnect, and rounds and state transfers start over.
  *
- * If a step replaces `state.hard`, the caller saves it, then carries out the effects, and then steps again with a
- * tick. If the save fails, it drops the effects and steps with `trouble`.
+ * The invariant is that no message or plan depends on a hard state that is not yet durable (PROTOCOL.md, 8.1). If a
+ * step replaces `state.hard`, the caller saves it, then performs the effects, and then steps again with a tick. If the
+ * save fails, the caller drops the effects and steps with `trouble`.
  */
 import type { NodeName } from '../paxos/messages.ts';
 import { destroyedEpoch, withoutTables, type HardState } from '../storage/hard-state.ts';
@@ -27,7 +28,7 @@ import {
 } from './state.ts';
 import { driveVote, onVoteReply, onVoteRequest } from './vote.ts';
 
-/** Longer than the interval at which the members of an existing cluster dial its initial members. */
+/** The wait before a bootstrap. It exceeds the interval at which an existing cluster dials its initial members. */
 const DISCOVERY_MS = 3000;
 const REOPEN_MS = 1000;
 const REOPEN_MS_MAX = 16_000;
@@ -42,7 +43,7 @@ export function createState(settings: Settings, hard: HardState, startedAt: numb
     isOpening: false,
     hasPartialCopy: false,
     isStopping: false,
-    // Answers to an earlier process of this node may still arrive.
+    // The start is random, because answers to an earlier process of this node may still arrive.
     question: 1 + Math.floor(context.random() * 2 ** 48),
     join: settings.join,
     discoveryFailure: null,
@@ -131,7 +132,7 @@ function onTrouble(state: State, trouble: Trouble, context: Context): void {
   if (state.hard.copyOf !== null) return;
   if (canSave(state)) state.hard = saved.storage === 'memory' ? withoutTables(saved) : saved;
   Object.assign(state, { trouble, isOpening: false, round: null, transfer: null });
-  // The answers bring back any configuration that has just been rolled back.
+  // Ask the peers for their statuses again, in case the rollback above has discarded a newer configuration.
   state.question += 1;
   context.effects.push({ kind: 'cancelTransfer' });
   backOff(state.backoffs.disk, context, REOPEN_MS, REOPEN_MS_MAX);

@@ -30,7 +30,9 @@ export function admitBuckets(state: State): void {
   }
 }
 
-/** A starting bucket that is known to have stopped everywhere. A missing member may still be running it. */
+/**
+ * Returns a starting bucket that is known to have stopped on all nodes. That cannot be known while a member is missing.
+ */
 export function expiredBucket(state: State): string | null {
   const roster = rosterOf(state);
   if (roster === null || roster.membersThatAre('missing').length > 0 || !areAllInformed(state)) return null;

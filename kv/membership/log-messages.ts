@@ -11,7 +11,9 @@ interface Nodes {
 
 export type BackendKind = 'postgres' | 'redis';
 
-/** States that last. They appear in `status.conditions` and in `health()`, and are logged once. */
+/**
+ * The fields of each lasting condition. Conditions appear in `status.conditions` and `health()`, and are logged once.
+ */
 export interface ConditionFields {
   bootstrap_waiting: Nodes & { needed: number };
   cluster_not_found: Nodes;
@@ -42,6 +44,7 @@ export interface ConditionFields {
   backend_unavailable: { backend: BackendKind; detail: string };
 }
 
+/** A lasting problem or wait of the cluster, as a stable `code` with the fields of that code. */
 export type Condition = EventOf<ConditionFields>;
 
 export interface QuorumFields {
@@ -55,7 +58,7 @@ export interface QuorumFields {
   demoted: readonly string[];
 }
 
-/** Things that happen once. */
+/** The fields of each one-time event. */
 export interface MembershipEventFields {
   quorum_reached: QuorumFields;
   quorum_lost: QuorumFields;
@@ -230,7 +233,7 @@ export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
 
 const detail = (fields: { detail: string }): string => fields.detail;
 
-/** The store writes these messages itself. */
+/** Log lines whose text comes from the code that reports them. */
 export const STORE_MESSAGES: LogTable<Record<StoreLogCode, { detail: string }>> = {
   bucket_error: error(detail),
   cluster_error: error(detail),

@@ -1,4 +1,4 @@
-/** What the cluster services of different nodes send each other, and its form on the wire. */
+/** The messages between the cluster services of different nodes, and their validation. */
 import { isPid, isTuple, tuple, type Pid } from '../../runtime/index.ts';
 import { nameAtom, textOf, WireError } from '../../runtime/internal.ts';
 import { isName } from '../key.ts';
@@ -27,32 +27,32 @@ export type SharedRequest =
 
 /** Everything that a node says about itself (PROTOCOL.md, 8.4). Each status replaces the previous one. */
 export interface NodeStatus extends Member, Progress {
-  /** System time. */
+  /** When the node's cluster service started, as system time in milliseconds. */
   readonly startedAt: number;
   /** Empty for the short-lived node of a command, which never gets a vote. */
   readonly initialMembers: readonly NodeName[];
   readonly clusterSize: number;
   readonly mayBootstrap: boolean;
   readonly storage: StorageKind;
-  /** Of its newest configuration; null and 0 if it has none. */
+  /** The cluster id and the epoch of the node's newest configuration; null and 0 if it has none. */
   readonly cluster: string | null;
   readonly epoch: number;
   readonly lostEpoch: number;
   readonly trouble: Trouble | null;
   readonly isStopping: boolean;
-  /** It is connected to a quorum of the members. */
+  /** Whether the node is connected to a quorum of the members. */
   readonly seesQuorum: boolean;
-  /** The members, and the initial members that a vote is kept for, that are unavailable to it. */
+  /** The members that the node cannot use, and the absent initial members for which a vacant vote is reserved. */
   readonly missing: readonly NodeName[];
-  /** Those that have been missing for `replaceAfterMs`. */
+  /** The nodes that have been in `missing` for `replaceAfterMs`. */
   readonly overdue: readonly NodeName[];
   readonly request: SharedRequest | null;
-  /** The progress of its state transfer. */
+  /** The progress of the node's state transfer. */
   readonly copiedKeys: number;
-  /** The buckets that it serves, and the buckets for which it has keys. */
+  /** The buckets that the node serves. `tables` lists the buckets for which it has keys. */
   readonly buckets: readonly string[];
   readonly tables: readonly string[];
-  /** It changes this number to ask for up-to-date statuses. It is never 0. */
+  /** A sequence number that the node increases to request up-to-date statuses from its peers. It is never 0. */
   readonly question: number;
 }
 
@@ -61,7 +61,7 @@ export interface StatusMessage {
   readonly status: NodeStatus;
   /** The receiver's `question` as the sender knows it; 0 if the sender has no status of the receiver. */
   readonly answers: number;
-  /** Null if the receiver is known to have it. */
+  /** The sender's configuration, or null if the receiver is known to have it. */
   readonly config: ClusterConfig | null;
   /** The sender's other peers, so that a new node needs to know only one node. */
   readonly knows: readonly NodeName[];
@@ -117,7 +117,7 @@ function isSound(value: unknown): boolean {
 
 export const isConfig: Shape = (value) => isSound(value) && orNull(isSound)((value as Config).prev);
 
-/** It is saved as JSON and sent on as it came, so an unknown field could make either of them fail. */
+/** Unknown fields are refused. A configuration is saved as JSON and forwarded unchanged, which they could break. */
 const hasClusterFields = exactly({
   ...CONFIG_FIELDS,
   prev: orNull(exactly({ ...CONFIG_FIELDS, prev: oneOf(null) })),

@@ -1,4 +1,4 @@
-/** The options of a node's part in a cluster, checked before anything starts. */
+/** The options that determine a node's role in a cluster. They are validated before anything starts. */
 import { resolve } from 'node:path';
 import type { QuorateError } from '../../runtime/index.ts';
 import { addressInName, hostOf, invalidArgument, isLoopback } from '../../runtime/internal.ts';
@@ -6,8 +6,9 @@ import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { DEFAULT_PORT, peerNames } from './peer-names.ts';
 
+/** The options of a node that stores data itself. Invalid values fail with `badarg`. */
 export interface ClusterOptions {
-  /** The number of voters when the cluster is bootstrapped; default 3. A decision needs more than half of them. */
+  /** The number of voters when the cluster is bootstrapped, from 1 to 30. Default: 3. A quorum is more than half. */
   readonly clusterSize?: number;
   /**
    * The initial members, as `host:port` or node names: the nodes that may bootstrap the cluster. Use the same list on
@@ -28,13 +29,14 @@ export interface ClusterOptions {
    */
   readonly bootstrap?: 'new' | 'join';
   /**
-   * How long a voter may be unavailable before a non-voting node replaces it, if there is one. Default 20,000 ms.
-   * With `Infinity`, only `Cluster.replaceMember` does.
+   * How long a voter may be unavailable before a non-voting node, if there is one, replaces it. Default: 20,000 ms.
+   * With `Infinity`, an unavailable voter is not replaced after any time; use `Cluster.replaceMember`.
    */
   readonly replaceAfterMs?: number;
   /**
    * The duration of this node's lease. If the node fails, other nodes take over its locks, leaderships and singletons
-   * after this time. A stall of up to half of it costs nothing. Default: 5,000 ms; minimum: 250 ms.
+   * after this time. The node keeps them through a stall of up to half of this time. Default: 5,000 ms; minimum: 250
+   * ms.
    */
   readonly leaseMs?: number;
 }
@@ -103,7 +105,7 @@ export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp 
   };
 }
 
-/** Also in `startQuorate`, which needs one to begin with. */
+/** Whether the value has the form `name@host`. */
 export function isNodeName(name: unknown): name is NodeName {
   return typeof name === 'string' && /^[^@]+@[^@]+$/.test(name);
 }

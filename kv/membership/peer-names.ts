@@ -7,7 +7,10 @@ export const DEFAULT_PORT = 4370;
 
 const ADDRESS = /^(?:\[([\da-f:.]+)\]|([\w.-]*[a-z.][\w.-]*))(?::([1-9]\d{0,4}))?$/i;
 
-/** Not with the quotes of a file of variables, nor with one colon: an IPv6 address has more, and no brackets. */
+/**
+ * Whether this is a node name that can be dialed. It rejects quotes, as left by an env file, brackets, and
+ * `name@host:port`. An IPv6 host has more than one colon, so it passes.
+ */
 export function isDialable(name: unknown): boolean {
   return typeof name === 'string' && parseNodeName(name) !== null && !/["']|@\[|@[^:]*:\d+$/.test(name);
 }

@@ -6,7 +6,7 @@ import { learn, type Context, type Peer, type State } from './state.ts';
 
 const DIAL_MS = 125;
 const DIAL_MS_MAX = 2000;
-/** A node that is neither a member nor configured is forgotten after this many dials. It dials when it is back. */
+/** A node that is neither a member nor configured is dropped after this many dials. It dials when it returns. */
 const STRANGER_DIALS = 5;
 
 export type Refusal = 'cluster_mismatch' | 'bootstrap_mismatch' | 'duplicate_member_id';
@@ -57,14 +57,14 @@ type Identity = Pick<NodeStatus, 'name' | 'id' | 'startedAt'>;
 
 const identityOf = ({ hard: { name, id }, startedAt }: State): Identity => ({ name, id, startedAt });
 
-/** Which of two nodes with the same id keeps it (8.6). */
+/** Whether `one` keeps the id that both nodes have (8.6). */
 function isOriginal({ hard: { config } }: State, one: Identity, other: Identity): boolean {
   const listed = config?.members.find(({ id }) => id === one.id)?.name;
   if (listed === one.name || listed === other.name) return listed === one.name;
   return one.startedAt === other.startedAt ? one.name < other.name : one.startedAt < other.startedAt;
 }
 
-/** This is permanent. If the copy took over when the original stops, it would vote with outdated tables. */
+/** Stops voting permanently. If the copy took over when the original stops, it would vote with outdated tables. */
 function abandonIdentity(state: State, original: NodeStatus, context: Context): void {
   state.hard = { ...state.hard, id: context.newId(), copyOf: original.name };
   state.trouble = { kind: 'copied', detail: original.name };

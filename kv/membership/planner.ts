@@ -11,11 +11,11 @@ import { nextConfig, type Step } from './config.ts';
 import type { NodeStatus } from './messages.ts';
 import { byName, haveSameInitialMembers, isGuest, memberOf, namesOf, Roster } from './roster.ts';
 
-/** Nodes that are started together should all be initial members. */
+/** A short wait before the bootstrap, so that nodes that are started together all become members. */
 const BOOTSTRAP_DELAY_MS = 60;
-/** The initial members try to bootstrap one after the other. */
+/** The initial members try to bootstrap one after the other, at this interval. */
 const TURN_MS = 150;
-/** A node that has found its directory under another name first looks for a node that still has that name. */
+/** A node whose directory last had another node name waits this long for a node that still has that name. */
 const RENAME_DELAY_MS = 500;
 
 export interface Facts {
@@ -109,8 +109,8 @@ export function bootstrapElectorate({ nodes }: Pick<Facts, 'nodes'>): NodeStatus
 }
 
 /**
- * How many of them must vote. A majority is not enough for a lookup, because its answer changes: `a` and `b` could
- * decide while it is `[a, b, c]`, and `c`, `d` and `e` could decide otherwise once it has all five.
+ * The number of votes that a bootstrap needs. A majority is not enough for a lookup, because its result changes: `a`
+ * and `b` could decide while it is `[a, b, c]`, and `c`, `d` and `e` could decide otherwise once it has all five.
  */
 export function bootstrapQuorum({ initialMembers, clusterSize }: NodeStatus, looksUp = false): number {
   return looksUp ? Math.max(initialMembers.length, clusterSize) : quorumSize(initialMembers.length);
@@ -150,14 +150,14 @@ function planRecovery(roster: Roster, { leaseMs }: Facts): Plan {
   absent.push(...former.filter((member) => isAbsent(member) && !hasMember(config, member.id)));
   if (absent.length > 0) return blocked('state_unavailable', absent);
   if (config.storage === 'memory' && electorate.every(({ syncedEpoch }) => syncedEpoch === 0)) {
-    // The locks are forgotten, so their holders must have stopped first (10.8).
+    // The locks are lost, so their holders must have stopped first (10.8).
     const step = { kind: 'restart', members: electorate.map(memberOf) } as const;
     return { ...propose(step, electorate[0] as NodeStatus), delayMs: leaseMs };
   }
   return blocked('state_lost', roster.nodesThatAre('lost', 'behind'));
 }
 
-/** A member replaces itself after a loss or a rename. A node with a new directory replaces its namesake. */
+/** A member replaces itself after a loss or a rename. A node with a new directory replaces the member of its name. */
 function planRepair(roster: Roster, { discoveryMs, isLocal }: Facts): Plan {
   const lost = roster.nodesThatAre('lost').find((node) => roster.mayJoin(node));
   if (lost !== undefined) return replace(lost, lost);
@@ -171,7 +171,7 @@ function planRepair(roster: Roster, { discoveryMs, isLocal }: Facts): Plan {
   return null;
 }
 
-/** If several nodes have been asked for something, the node with the lowest name goes first. */
+/** Plans an operator's request. If several nodes have one, the node with the lowest name goes first. */
 function planRequest(roster: Roster): Plan {
   const asked = roster.nodes.toSorted(byName).find(({ request }) => request !== null);
   if (asked?.request == null) return null;

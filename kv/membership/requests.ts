@@ -1,6 +1,6 @@
 /**
- * Requests to the cluster: when they are finished, refused or timed out. The planner finds their steps. A node works
- * on one request of an operator at a time.
+ * Tracks requests to the cluster, and decides when each is finished, refused or timed out. The planner finds their
+ * steps. A node works on one operator request at a time.
  */
 import { hasMember } from '../paxos/transfer.ts';
 import { destroyedEpoch } from '../storage/hard-state.ts';
@@ -150,7 +150,7 @@ function forceRefusal(
   return isEmpty ? refusal('force_discards_all', { nodes: namesOf(holders) }) : null;
 }
 
-/** A node stays while it takes part in a state transfer, or may be needed as its source. */
+/** Delays a shutdown while the node takes part in a state transfer, or may be needed as its source. */
 function leaveOutcome(state: State, open: OpenRequest, { nowMs }: Context): Outcome {
   const {
     plan,

@@ -1,4 +1,4 @@
-/** A configuration together with the statuses of the connected nodes: which member is where, and in what state. */
+/** A configuration combined with the statuses of the connected nodes, which gives the state of each member. */
 import type { Member, NodeName } from '../paxos/messages.ts';
 import { placeOf, quorumSize } from '../paxos/quorum.ts';
 import { hasMember, isComplete, mayVote } from '../paxos/transfer.ts';
@@ -6,13 +6,13 @@ import type { ClusterConfig } from '../storage/hard-state.ts';
 import type { NodeStatus } from './messages.ts';
 
 export type Standing =
-  /** No connected node has its id. */
+  /** No connected node has the member's id. */
   | 'missing'
-  /** Its disk has failed. It votes on nothing. */
+  /** The member's disk has failed, so it votes on nothing. */
   | 'failed'
-  /** It has lost its tables in this epoch, and must replace itself (PROTOCOL.md, 7.7). */
+  /** The member has lost its tables in this epoch, and must replace itself (PROTOCOL.md, 7.7). */
   | 'lost'
-  /** It needs a state transfer. It may vote meanwhile (7.6). */
+  /** The member needs a state transfer. It may vote meanwhile (7.6). */
   | 'behind'
   | 'complete';
 
@@ -91,7 +91,7 @@ export class Roster {
   }
 }
 
-/** The node of a command, which is gone again soon. */
+/** Whether this is the short-lived node of a CLI command. */
 export function isGuest({ initialMembers }: Pick<NodeStatus, 'initialMembers'>): boolean {
   return initialMembers.length === 0;
 }

@@ -31,9 +31,9 @@ export interface Peer {
   status: NodeStatus | null;
   /** The `question` of this node that the status answers. */
   answers: number;
-  /** What this node has told the peer last, so that only changes are sent. */
+  /** A summary of the last status that was sent to the peer, so that only changes are sent. */
   told: string;
-  /** How often it has been dialed since it was last connected. */
+  /** How often the peer has been dialed since it was last connected. */
   dials: number;
   dialAtMs: number;
 }
@@ -42,7 +42,7 @@ export type ClusterRequest =
   | SharedRequest
   | { readonly kind: 'destroyBucket'; readonly bucket: string }
   | { readonly kind: 'force'; readonly cluster: string; readonly members: readonly NodeName[] }
-  /** This node is shutting down. It is answered when the cluster no longer needs the node. */
+  /** This node is shutting down. The request is answered when the cluster no longer needs the node. */
   | { readonly kind: 'leave' };
 
 export interface OpenRequest {
@@ -65,7 +65,7 @@ export interface LocalBucket {
   readonly isEphemeral: boolean | null;
   /** False while an ephemeral bucket finds out whether its keys are still valid (ephemeral.ts). */
   isServing: boolean;
-  /** As in `OpenRequest`. */
+  /** The epoch at the moment when all peers had answered and a quorum was connected; null before. */
   epoch: number | null;
 }
 
@@ -91,7 +91,7 @@ export interface Transfer {
 export interface State {
   settings: Settings;
   readonly startedAt: number;
-  /** A step replaces it. The caller must save it before it carries out the effects of that step. */
+  /** A step may replace the hard state. The caller must then save it before it performs the effects of that step. */
   hard: HardState;
   trouble: Trouble | null;
   isOpening: boolean;
@@ -108,7 +108,7 @@ export interface State {
   readonly missingSinceMs: Map<NodeName, number>;
   readonly buckets: Map<string, LocalBucket>;
   readonly requests: OpenRequest[];
-  /** Random, and new at each start, so that no ballot is used twice. */
+  /** The proposer number. It is random and new at each start, so that no ballot is used twice. */
   readonly proposer: number;
   highestRound: number;
   round: Round | null;
@@ -191,7 +191,7 @@ export function canSave({ trouble }: State): boolean {
   return trouble?.kind !== 'failed';
 }
 
-/** Whether the plan is for this node to carry out. */
+/** Returns the planned proposal if this node is its proposer, and otherwise null. */
 export function ownProposal({ plan, hard }: State): Proposal | null {
   return isProposal(plan) && plan.proposer === hard.name ? plan : null;
 }

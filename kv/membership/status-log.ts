@@ -1,9 +1,9 @@
-/** Decides which changes of the status are worth a log line. States that pass within a moment are not. */
+/** Decides which changes of the cluster status are logged. Short-lived states are not. */
 import type { NodeName } from '../paxos/messages.ts';
 import { CONDITIONS, type ClusterLogEvent, type Condition, type QuorumFields } from './log-messages.ts';
 import { isAnswered, membersIn, type ClusterStatus } from './status.ts';
 
-/** A healthy start reaches its quorum within this time, so the steps on the way are not logged. */
+/** A healthy start reaches its quorum within this time, so the intermediate states are not logged. */
 export const STARTUP_MS = 5000;
 const PASSING_MS = 1000;
 

@@ -1,4 +1,4 @@
-/** The cluster as one node sees it, as plain data for people and programs. */
+/** The status of the cluster as one node sees it, as plain data for operators and applications. */
 import type { Member, NodeName } from '../paxos/messages.ts';
 import { bucketConditions, clusterConditions, warnings } from './conditions.ts';
 import { describeConditions, type BackendKind, type Condition } from './log-messages.ts';
@@ -7,6 +7,7 @@ import { blockedBy, bootstrapElectorate, isProposal } from './planner.ts';
 import { isGuest, namesOf, type Roster } from './roster.ts';
 import { rosterOf, type State } from './state.ts';
 
+/** A voter of the cluster, as this node sees it. */
 export interface MemberStatus {
   readonly name: NodeName;
   /**
@@ -18,6 +19,7 @@ export interface MemberStatus {
   readonly state: 'voting' | 'catching_up' | 'failed' | 'missing';
 }
 
+/** The newest cluster configuration that this node knows. `epoch` increases with every change. */
 export interface ConfigStatus {
   readonly epoch: number;
   /** The number of votes, including vacant ones. */
@@ -31,43 +33,44 @@ export interface ConfigStatus {
 /** A bucket that runs on a connected node, or that a member has keys for. */
 export interface BucketStatus {
   readonly bucket: string;
-  /** The connected nodes that run it. */
+  /** The connected nodes that run the bucket. */
   readonly nodes: readonly NodeName[];
-  /** Whether a quorum of voters runs it. */
+  /** Whether a quorum of voters runs the bucket. */
   readonly hasQuorum: boolean;
-  /** Whether it is among the buckets of this node's `startQuorate`, which the node needs in order to be ready. */
+  /** Whether the bucket was passed to this node's `startQuorate`, so that the node needs it in order to be ready. */
   readonly isRequired: boolean;
 }
 
+/** The cluster as this node sees it. Nodes may disagree, for example during a partition. */
 export interface ClusterStatus {
   readonly node: NodeName;
   /** The id of the cluster; null before this node has joined one. */
   readonly cluster: string | null;
   /**
-   * Where the data is, if the nodes do not store it. Such a cluster has no voters. `nonVoters` lists its instances, and
-   * `hasQuorum` says whether the backend answers.
+   * The database that holds the data, in Postgres and Redis mode. Such a cluster has no voters. `nonVoters` lists its
+   * instances, and `hasQuorum` says whether the backend answers.
    */
   readonly backend?: BackendKind;
   readonly clusterSize: number;
   /** Set in local mode. */
   readonly isLocal?: true;
-  /** The connected members, including this node. Before the bootstrap, the connected initial members. */
+  /** The number of connected members, including this node. Before the bootstrap, it counts the initial members. */
   readonly connected: number;
   /** Whether a quorum of members votes, or is about to. */
   readonly hasQuorum: boolean;
   /**
-   * False while a vote is changing hands, or while this non-voting node is expected to replace a missing member.
-   * A rolling restart must not stop the next node meanwhile.
+   * False while a vote is moving to another node, or while this non-voting node is expected to replace a missing
+   * member. A rolling restart must not stop the next node meanwhile.
    */
   readonly isSettled: boolean;
   readonly members: readonly NodeName[];
-  /** The connected nodes without a vote, including this one. The nodes of commands are not listed. */
+  /** The connected non-voting nodes, including this node if it is one. The nodes of CLI commands are not listed. */
   readonly nonVoters: readonly NodeName[];
   readonly configuration: ConfigStatus | null;
   readonly buckets: readonly BucketStatus[];
   /** What this node is waiting for, and which nodes have a problem. It is empty when all is well. */
   readonly conditions: readonly Condition[];
-  /** The conditions as messages. */
+  /** The `conditions` as human-readable messages. */
   readonly waits: readonly string[];
   /** Settings that differ from the cluster's. */
   readonly warnings: readonly Condition[];

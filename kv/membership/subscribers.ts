@@ -1,4 +1,4 @@
-/** The processes on this node that follow the cluster or one bucket. Each is told only what has changed for it. */
+/** The processes on this node that subscribe to the cluster or to one bucket. Each is notified only of changes. */
 import type { Pid, Self } from '../../runtime/index.ts';
 import { equalTerms } from '../../runtime/internal.ts';
 import { castTerm } from '../common/cast.ts';
@@ -8,21 +8,21 @@ import type { BucketView } from './view.ts';
 
 interface Subscriber {
   readonly pid: Pid;
-  /** Null follows the cluster. */
+  /** Null for a subscriber of the cluster status. */
   readonly bucket: string | null;
   last: unknown;
 }
 
 export class Subscribers {
   readonly #self: Self;
-  /** By the key of the pid. */
+  /** The subscribers, by the key of their pid. */
   readonly #all: Map<string, Subscriber> = new Map();
 
   constructor(self: Self) {
     this.#self = self;
   }
 
-  /** `known` is what the process has already been told. */
+  /** `known` is the status that the process already has. */
   add(pid: Pid, bucket: string | null, known: unknown = null): void {
     if (!this.#all.has(pid.key)) this.#self.monitor(pid);
     this.#all.set(pid.key, { pid, bucket, last: known });

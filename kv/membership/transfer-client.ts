@@ -22,7 +22,7 @@ import type { ChangedKeys, Page, TransferQuery } from './transfer-server.ts';
 const ANSWER_MS = 30_000;
 const PROGRESS_MS = 500;
 const PENDING_BYTES_MAX = 2 ** 20;
-/** Before the step, changes are copied until only this many are left, at most three times. */
+/** Before its step, a joining node copies changes until only this many are left, in at most `CHANGE_ROUNDS` rounds. */
 const FEW_CHANGES = 1000;
 const CHANGE_ROUNDS = 3;
 const KEYS_PER_QUERY = 2000;
@@ -107,7 +107,7 @@ class TransferClient {
     let count = 0;
     for (const bucket of await this.#buckets(false)) {
       const keys = [...(changes.get(bucket)?.keys() ?? [])];
-      // A table without changed keys is read as well, for its floor.
+      // A table without changed keys is read as well, for its low-water mark.
       let done = 0;
       do {
         const some = firstKeys(keys, done);

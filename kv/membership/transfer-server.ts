@@ -17,7 +17,7 @@ import type { Table } from '../storage/table.ts';
 /** Larger pages would delay the votes that share the thread and the connection with them. */
 const PAGE_BYTES = 256 * 1024;
 
-/** What the client believes about the source. It gets no data unless all of it is true. */
+/** The identity and epochs that the client expects of the source. The source serves only if they all hold. */
 export interface Expectation extends Progress {
   readonly epoch: number;
 }
@@ -25,7 +25,7 @@ export interface Expectation extends Progress {
 export type TransferQuery =
   /** Lists the buckets. With `track`, changed keys are recorded from now on. */
   | { readonly kind: 'tables'; readonly track: boolean }
-  /** The entries from a position on: of the table, or of `keys`, where the position is the index. */
+  /** Reads the entries from a position on. If `keys` is given, only those are read, and the position is an index. */
   | { readonly kind: 'page'; readonly bucket: string; readonly from: number; readonly keys: readonly Key[] | null }
   /** The next part of the changed keys. An empty answer ends the list, and the next query starts a new one. */
   | { readonly kind: 'changes' };
@@ -37,7 +37,7 @@ export const isTransferQuery: Shape = union({
 });
 
 export interface Page {
-  /** The floor, followed by a position and an entry for each key. */
+  /** The low-water mark, followed by a position and an entry for each key. */
   readonly bytes: Uint8Array;
   /** The page has every key below this position; null if there are no more. */
   readonly next: number | null;
@@ -57,7 +57,7 @@ interface Tracker {
 export class TransferServer {
   readonly #self: Self;
   readonly #replica: Replica;
-  /** By the pid of the client. */
+  /** The trackers, by the key of the client's pid. */
   readonly #trackers: Map<string, Tracker> = new Map();
   readonly #writer: TermWriter = new TermWriter(2 * PAGE_BYTES);
 
@@ -108,7 +108,7 @@ export class TransferServer {
 
   #changes(storage: Storage, client: Pid): ChangedKeys | null {
     const tracker = this.#trackers.get(client.key);
-    // After a recovery, changes may be missing.
+    // A tracker from before a recovery of the tables may have missed changes.
     if (tracker?.storage !== storage) return null;
     if (tracker.pending === null) {
       tracker.pending = keysIn([...tracker.changes]);

@@ -1,4 +1,4 @@
-/** What the cluster service tells the processes of a bucket on its node. */
+/** The view of the cluster that the cluster service sends to the processes of a bucket on its node. */
 import type { Config, Member } from '../paxos/messages.ts';
 import { placeOf } from '../paxos/quorum.ts';
 import { isCount, isFlag, isText, listOf, object, optional, orNull, union, type Shape } from '../common/shape.ts';
@@ -16,11 +16,11 @@ export interface BucketView {
   readonly config: Config | null;
   /** The members that are connected and run the bucket. */
   readonly present: readonly Member[];
-  /** It changes when the acceptor must look at its table again. */
+  /** Changes when the acceptor must check its table again. */
   readonly revision: number;
-  /** This node votes, or is not about to. */
+  /** Whether this node either votes or is not about to. */
   readonly isSettled: boolean;
-  /** Operations wait for a quorum until they time out, because in local mode it is missing only briefly. */
+  /** Whether operations wait for a quorum until they time out. In local mode, a quorum is missing only briefly. */
   readonly awaitsQuorum?: boolean;
   /** What the bucket is waiting for, as a message. */
   readonly waits: string | null;
@@ -69,7 +69,7 @@ export function viewsOf(state: State, status: ClusterStatus, revision: number): 
   };
 }
 
-/** The present members as a bit for each place. */
+/** Returns the present members as a bit mask of member indexes. */
 export function maskOf(config: Config, { present }: BucketView): number {
   return present.reduce(
     (mask, member) => (placeOf(config, member) < 0 ? mask : mask | (1 << placeOf(config, member))),
