@@ -13,7 +13,7 @@ import type { RegisterKey, Registers, Versioned } from './registers.ts';
 export interface Backend extends Registers {
   /** Why operations cannot be served now, or null. It never contains a password. */
   readonly outage: string | null;
-  /** A part of `list` that needs no state between calls. The first cursor is the empty string. */
+  /** Returns one page of `list`, and needs no state between calls. The first cursor is the empty string. */
   page(prefix: RegisterKey, cursor: string): Promise<Page>;
   /** Rejects the operations in flight and closes all connections. */
   close(): void;
@@ -34,11 +34,11 @@ export interface BackendHost {
   readonly namespace: string;
   /** Loads an export of a package that the application has installed. Rejects with `module_not_found`. */
   load(name: string, exported?: string): Promise<unknown>;
-  /** `outage` has changed. */
+  /** Called when `outage` has changed. */
   onOutageChange(): void;
   /**
-   * The store has lost acknowledged writes. This is called before any operation returns the older state. Versions
-   * continue above those that were lost.
+   * Called when the store has lost acknowledged writes, before any operation returns the older state. Versions continue
+   * above those that were lost.
    */
   onDataLost(): void;
   /** Logs a problem that does not stop operations, such as the loss of one of three servers. */

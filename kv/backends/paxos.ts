@@ -29,10 +29,10 @@ const READS_AT_ONCE = 64;
 const RESUBSCRIBE_MS = 100;
 /** How often a subscription checks that its learner still votes. */
 const CHECK_MS = 2000;
-/** So many hints may be in flight before the learner drops further ones and reports a gap. */
+/** The number of hints that may be in flight. The learner drops further hints and reports a gap. */
 const HINTS_MAX = 10_000;
 
-/** What the proposer's step has made of a change function. */
+/** The result of a change function, or the error that it threw inside the proposer's step. */
 export type Applied = ChangeResult | { readonly error: unknown };
 
 /** `runHere` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
@@ -97,7 +97,9 @@ export function registerOf(cell: Cell | null): Versioned | null {
   return cell?.live === true ? { value: decodeValue(cell.value), version: versionOf(cell) } : null;
 }
 
-/** The result must not throw, because an error in the proposer's step would end the proposer. */
+/**
+ * Adapts a register change to cells. It catches errors, because an error in the proposer's step would end the proposer.
+ */
 export function changeOfCell(change: RegisterChange): Change {
   return (cell, { round: version }) => {
     try {

@@ -37,9 +37,9 @@ export interface ChangeResult {
 export interface BackendOptions {
   /** Default: 10,000 ms. Without a quorum, an operation may reject sooner. */
   readonly timeoutMs?: number;
-  /** The operation goes ahead of those that are queued. */
+  /** Whether the operation goes ahead of those that are queued. */
   readonly isUrgent?: boolean;
-  /** About how much a change writes. A backend limits the bytes in flight, so that urgent operations get through. */
+  /** The approximate size of a change. A backend limits the bytes in flight, so that urgent operations get through. */
   readonly bytes?: number;
 }
 

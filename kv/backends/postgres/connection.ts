@@ -54,12 +54,15 @@ export class PgConnection implements Connection {
     return reply;
   }
 
-  /** `end` would wait for a server that does not respond. */
+  /** Destroys the socket, because `client.end()` would wait for a server that does not respond. */
   close(): void {
     this.#client.connection.stream.destroy();
   }
 
-  /** A pooler states a process id of its own. Behind one, `LISTEN` would stay on a session that others get next. */
+  /**
+   * Connects, and listens for notifications unless there is a pooler, which reports a process id of its own. Behind a
+   * pooler, `LISTEN` would stay on a session that other clients get next.
+   */
   async #connect(): Promise<void> {
     await this.#client.connect();
     const [session] = await this.#query<{ pid: string }>('SELECT pg_backend_pid()::text AS pid');

@@ -36,7 +36,7 @@ export interface Write {
  */
 export interface Batch {
   readonly number: number;
-  /** At most one for each key. */
+  /** At most one write for each key. */
   readonly writes: readonly Write[];
   /** The highest counter that the writer has seen. The batch is not applied if the counter is lower. */
   readonly counterMin: number;
@@ -46,7 +46,7 @@ export interface Batch {
 }
 
 export interface Exchange {
-  /** A random id. */
+  /** The random id of the instance's session. */
   readonly writer: string;
   /** Tells all instances that the database has lost writes, unless the generation has already changed. */
   readonly reset: { readonly generation: number; readonly counterMin: number } | null;
@@ -65,7 +65,7 @@ export interface Row {
 }
 
 export interface Reply {
-  /** Both are 0 before the first batch of the namespace. */
+  /** This and `generation` are 0 before the first batch of the namespace. */
   readonly counter: number;
   readonly generation: number;
   /** The writer's last batch, or 0. `versions` has an element for each of its writes, which is 0 if it was rejected. */
@@ -73,14 +73,14 @@ export interface Reply {
   readonly versions: readonly number[];
   /** The rows that exist for `reads` and for the rejected writes. */
   readonly rows: readonly Row[];
-  /** Without tombstones. */
+  /** The requested page, without tombstones. */
   readonly page: readonly (Row & { readonly cursor: string })[];
-  /** In the order of their versions. */
+  /** The changed rows, in the order of their versions. */
   readonly feed: readonly Row[];
 }
 
 export interface Connection {
-  /** Calls must not overlap. After a rejection the connection is of no use. */
+  /** Calls must not overlap. After a rejection, the connection must be replaced. */
   exchange(exchange: Exchange, timeoutMs: number): Promise<Reply>;
   close(): void;
 }

@@ -4,7 +4,7 @@ import type { HintListener, RegisterKey } from '../registers.ts';
 import { ROWS_MAX, type Exchange, type Reply } from './exchange.ts';
 
 export class Feed {
-  /** There may be changes that have not been fetched. */
+  /** Whether there may be changes that have not been fetched. */
   isDue = false;
   readonly #subscribers = new Set<{ readonly prefix: RegisterKey; readonly listener: HintListener }>();
   /** Null until the first reply. */

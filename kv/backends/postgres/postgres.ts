@@ -20,7 +20,7 @@ import { PgConnection, type PgModule } from './connection.ts';
 import { ROWS_MAX, type Connect, type Snapshot } from './exchange.ts';
 import { Session, type Limits, type SessionHost } from './session.ts';
 
-/** What this instance last knew of a register. It saves the read before a write, which verifies it. */
+/** The last state of a register that this instance has seen. A write can expect this state, which saves a read. */
 interface Remembered {
   readonly snapshot: Snapshot;
   /** How many changes in a row have written without reading first. */

@@ -1,7 +1,11 @@
 /**
- * The conversation of one instance with the database. One exchange is in flight at a time, and it carries all requests
- * that are ready. The session reconnects, resolves the batch whose reply was lost, and notices when the database has
- * gone back in time.
+ * The session of one instance with the database. It reconnects, resolves a batch whose reply was lost, and detects when
+ * the database has gone back in time.
+ *
+ * Invariants:
+ *
+ * - One exchange is in flight at a time, and it carries all requests that are ready.
+ * - A write is sent at most once. No new write is sent while the outcome of a batch is unresolved.
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { afterTurn, refuseNextTurn } from '../../../runtime/internal.ts';
@@ -37,7 +41,7 @@ interface Request<Input, Output> {
 
 type WriteRequest = Request<Write, WriteResult>;
 
-/** What one exchange carries. */
+/** The requests that one exchange carries. */
 interface Load {
   readonly writes: readonly WriteRequest[];
   readonly reads: readonly Request<RegisterKey, Snapshot>[];
@@ -185,7 +189,7 @@ export class Session {
   #batchOf(writes: readonly WriteRequest[]): Batch {
     const purges = this.#env.now() >= this.#purgeAtMs;
     if (purges) this.#purgeAtMs = this.#env.now() + PURGE_MS;
-    // Urgent writes are lease renewals. If they woke all instances, the idle load would grow with their square.
+    // Urgent writes are lease renewals. If they woke all instances, the idle load would be quadratic in their number.
     const notified = writes.filter(({ isUrgent, input }) => !isUrgent || input.value === null);
     return {
       number: this.#writer.lastBatch + 1,
@@ -275,7 +279,7 @@ export class Session {
     this.feed.reportGap();
   }
 
-  /** The outcome of an unresolved batch can no longer be found out. */
+  /** Continues under a new writer id. An unresolved batch fails, because its outcome can no longer be determined. */
   #newWriter(): void {
     for (const request of this.#unresolved ?? []) request.fail();
     this.#unresolved = null;

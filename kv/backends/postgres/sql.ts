@@ -55,7 +55,7 @@ export interface ResultRow {
   readonly id: string | null;
   readonly key: string;
   readonly version: string;
-  /** Empty if it was left out. */
+  /** Empty if the value was left out because the reply is large. */
   readonly value: string | null;
 }
 

@@ -150,7 +150,7 @@ export class RedisBackend implements Backend {
     return this.#membership.resize({ kind: 'remove', address }, timeoutMs);
   }
 
-  /** The least busy one comes first, so a frozen server comes last. */
+  /** Returns the voters with the least busy first, so that an unresponsive server comes last. */
   #voters(): RedisAcceptor[] {
     return this.#membership.voters.toSorted((a, b) => a.server.commandsInFlight - b.server.commandsInFlight);
   }

@@ -3,7 +3,7 @@
  * them as strings: Lua's numbers would round them.
  *
  *   ballot   epoch (8), round (16), proposer (16)
- *   entry    promised (40), acceptedAt (40), floorBefore (40), acceptedEpoch (8), chosen (1), content
+ *   entry    promised (40), acceptedAt (40), lowWaterBefore (40), acceptedEpoch (8), chosen (1), content
  *   content  empty if nothing was accepted; otherwise live (1) and the bytes of the cell, one character each
  */
 import { ZERO } from '../../paxos/ballot.ts';
@@ -28,7 +28,7 @@ export function encodeContent(cell: Cell): string {
   return (cell.live ? '1' : '0') + Buffer.from(fieldsOf((writer) => writeCell(writer, cell))).toString('latin1');
 }
 
-/** `entry` is empty if the server has none. Its `floor` then says how much it may have purged. */
+/** `entry` is empty if the server has none. Its low-water mark then shows what it may have purged. */
 export function decodeEntry(entry: string, floor: string): Holding {
   if (entry === '') return { ...NOTHING_HELD, floorBefore: decodeBallot(floor) };
   return {

@@ -18,11 +18,11 @@ const POLL_WITHOUT_QUORUM_MS = 250;
 const POLL_SOON_MS = 25;
 /** A poll continues without the servers that take longer. */
 const SLOW_SERVER_MS = 250;
-/** A server that is back within this time is not worth a warning. */
+/** An outage of one server is logged only if it lasts longer than this. */
 const WARN_AFTER_MS = 3000;
 
 export interface MembershipListener {
-  /** The configuration or its voters may have changed. `acceptors` has all members, by place. */
+  /** Called when the configuration or its voters may have changed. `acceptors` has all members, by member index. */
   onView(config: Config, voters: readonly Member[], acceptors: readonly RedisAcceptor[]): void;
   /** Proposes a successor of the current configuration. Resolves to the one that was chosen, or null. */
   decide(proposal: Config): Promise<Config | null>;
@@ -108,7 +108,7 @@ export class Membership {
     finish(redisError('redis_change_timeout', { address, detail: this.#problems().join(' ') }));
   }
 
-  /** Later calls do not postpone the poll. */
+  /** Schedules a poll shortly. Later calls do not postpone it. */
   pollSoon(): void {
     if (this.#isPollWanted) return;
     this.#isPollWanted = true;
@@ -202,7 +202,9 @@ export class Membership {
     this.#problemsSinceMs = new Map(problems);
   }
 
-  /** Polls continue meanwhile, so that a frozen server is noticed. A step that fails is planned again. */
+  /**
+   * Starts a step. Polls continue meanwhile, so that an unresponsive server is noticed. A failed step is planned again.
+   */
   #take(step: Step): void {
     const isTask = step.kind === 'transfer' || step.kind === 'propose';
     if (isTask && this.#hasTask) return;

@@ -6,7 +6,7 @@ import { decodeBallot, decodeEntry, encodeBallot, encodeContent } from './encodi
 
 const BATCH_REQUESTS_MAX = 200;
 const BATCH_BYTES_MAX = 1 << 20;
-/** No operation waits for `chosen` and `forget`, so they wait this long to share an fsync with other requests. */
+/** No operation waits for `chosen` and `purge`, so they wait this long to share an fsync with other requests. */
 const LINGER_MS = 10;
 
 interface Queued {

@@ -12,7 +12,7 @@ import { firstConfig, isClaimedBy, newMember, SERVERS_MAX } from './config.ts';
 import { redisError } from './error-messages.ts';
 import type { Status } from './server.ts';
 
-/** By address. Servers that are unavailable are missing. */
+/** The statuses by address. Servers that are unavailable have no entry. */
 export type Statuses = ReadonlyMap<string, Status>;
 
 export type Outage =
@@ -31,15 +31,15 @@ export type Step =
   | { readonly kind: 'transfer'; readonly target: Member; readonly sources: readonly Member[] }
   | { readonly kind: 'propose'; readonly members: readonly Member[] };
 
-/** What the server at a member's address is to a configuration. */
+/** The role of the server at a member's address, with respect to a configuration. */
 export type Role =
   | 'unavailable'
-  /** It holds another store, or is the same server as another member. It is never written to. */
+  /** The server holds another store, or is the same server as another member. It is never written to. */
   | 'foreign'
   | 'duplicate'
-  /** It is not this member, and needs a new id. */
+  /** The server is not this member, and needs a new id. */
   | 'stranger'
-  /** The member's id was made from its claim, but it has not adopted the configuration yet. */
+  /** The member's id was made from the server's claim, but the server has not adopted the configuration yet. */
   | 'invited'
   /** The remaining roles have the member's id. */
   | 'restarted'
@@ -116,7 +116,7 @@ class Survey {
     return this.config.members.filter((member) => roles.includes(roleOf(member, this.statuses, this.config)));
   }
 
-  /** For a member whose server is available. */
+  /** The member's server must be available. */
   statusOf({ name }: Member): Status {
     return this.statuses.get(name) as Status;
   }
@@ -150,7 +150,7 @@ function planBootstrap(statuses: Statuses, seeds: readonly string[]): Step {
   return { kind: 'adopt', config: firstConfig(members), members };
 }
 
-/** No server has ever voted with the data that it has. The first configuration counts once all servers have it. */
+/** Plans for a store in which no server has usable data. The first configuration counts once all servers have it. */
 function planEmptyStore(survey: Survey): Step {
   const { config } = survey;
   const [invited, joined] = [survey.withRole('invited'), survey.withRole('incomplete')];
@@ -198,8 +198,8 @@ export interface Resize {
 }
 
 /**
- * For a configuration in which no other step is due. Returns the next members, `done`, or `wait` while too few servers
- * are available. Throws if the request cannot be granted.
+ * Plans a resize, once no other step is due. Returns the next members, `done`, or `wait` while too few servers are
+ * available. Throws if the request cannot be granted.
  */
 export function planResize(resize: Resize, statuses: Statuses, config: Config): readonly Member[] | 'done' | 'wait' {
   const listed = config.members.find(({ name }) => name === resize.address);

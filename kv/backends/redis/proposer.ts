@@ -18,11 +18,11 @@ export class RedisProposer implements MembershipListener {
   readonly #onRefused: () => void;
   readonly #engine: ProposerEngine;
   #config: Config | null = null;
-  /** By place. */
+  /** The outboxes, by member index. */
   #outboxes: readonly Outbox[] = [];
   #deciding: Operation | null = null;
 
-  /** `onRefused`: a server is not the voter that it was taken for. */
+  /** `onRefused` is called when a server that was believed to vote replies that it does not. */
   constructor(env: Env, self: Self, onRefused: () => void) {
     this.#env = env;
     this.#onRefused = onRefused;

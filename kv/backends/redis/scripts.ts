@@ -2,15 +2,15 @@
  * The Lua scripts that make a Redis server an acceptor. They follow paxos/acceptor.ts and paxos/transfer.ts, without
  * fast rounds. Each script is atomic, and its writes are in the append-only file before its reply is sent (3.5).
  *
- * A namespace is one hash, so a server loses all of it or nothing. Each register is a field `k<key>` (encoding.ts).
- * The other fields are:
+ * A namespace is one hash, so a server loses all of it or nothing. Each register is a field `k<key>` (encoding.ts). The
+ * other fields are:
  *
  *   id, run                  the member id, and the `run_id` of the server process in which the data is trusted
  *   claim                    what the server's next member id is made from (config.ts)
  *   epoch, config            the newest configuration that the server has adopted
  *   synced                   the epoch of its last state transfer, or 0
  *   toVote, toBeComplete     the lowest `synced` with which it votes, and with which it is complete (7.6)
- *   clock, floor             see 2.3
+ *   clock, floor             the clock and the low-water mark (2.3)
  */
 import { createHash } from 'node:crypto';
 import { NEXT_CONFIG_KEY } from './config.ts';
@@ -151,7 +151,7 @@ until cursor == '0' or visited >= 1000 or bytes >= ${PAGE_BYTES}
 return { cursor == '0' and '' or run .. cursor, keys }
 `;
 
-/** For a state transfer, returns the floor and as many entries as fit into a page. ARGV: id, epoch, keys. */
+/** For a state transfer, returns the low-water mark and as many entries as fit into a page. ARGV: id, epoch, keys. */
 const FETCH = `${AS_MEMBER}
 local entries, bytes = {}, 0
 for i = 3, #ARGV do
@@ -163,8 +163,8 @@ return { floor, entries }
 `;
 
 /**
- * Merges one source's page into a member that may be voting. ARGV: id, epoch, the source's floor, and pairs of key and
- * entry. A complete member refuses, because a late page could bring back a key that it has purged since.
+ * Merges one source's page into a member that may be voting. A complete member refuses, because a late page could bring
+ * back a key that it has purged since. ARGV: id, epoch, the source's low-water mark, and pairs of key and entry.
  */
 const MERGE = `${AS_MEMBER}
 if isComplete then return false end
@@ -194,7 +194,9 @@ redis.call('HSET', HASH, 'synced', epoch)
 return 'ok'
 `;
 
-/** ARGV: random characters for a new claim, and 1 to prove that the server accepts writes. */
+/**
+ * Returns the server's status. ARGV: random characters for a new claim, and 1 to test that the server accepts writes.
+ */
 const STATUS = `${PRELUDE}
 local state = redis.call('HMGET', HASH, 'id', 'run', 'synced', 'config', 'claim', NEXT_CONFIG)
 -- A claim from another run may come from a backup, and may have been used since.

@@ -12,7 +12,7 @@ export class ServerPool {
     this.#context = context;
   }
 
-  /** A new server connects at its first poll. */
+  /** Returns the server with this address. A new server connects at its first poll. */
   get(address: string): RedisServer {
     const server = this.#servers.get(address) ?? new RedisServer(address, this.#context);
     this.#servers.set(address, server);
@@ -43,7 +43,7 @@ export class ServerPool {
     return new Map([...this.#servers].flatMap(([address, { status }]) => (status ? [[address, status]] : [])));
   }
 
-  /** Why the server at this address is of no use, or null. */
+  /** Returns why the server at this address cannot be used, or null. */
   problemOf(address: string, config: Config | null): Error | null {
     const { status, failure } = this.get(address);
     if (status === null) return failure;

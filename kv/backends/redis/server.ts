@@ -18,7 +18,7 @@ export interface Status {
   readonly config: Config | null;
   /** False after a restart, because the server may have started from a backup. */
   readonly isTrusted: boolean;
-  /** It has accepted a successor of its configuration. */
+  /** Whether the server has accepted a successor of its configuration. */
   readonly hasProposal: boolean;
 }
 
@@ -28,7 +28,7 @@ export interface ServerContext {
   createClient(address: string, onError: (error: unknown) => void): Client;
   /** A message on the namespace's channel. Null after subscribing, because earlier messages were missed. */
   onMessage(message: string | null): void;
-  /** A server that had a status has failed. */
+  /** Called when a server that was available has failed. */
   onFailure(): void;
 }
 
@@ -36,14 +36,14 @@ export class RedisServer {
   readonly address: string;
   /** Null while the server is unavailable. */
   status: Status | null = null;
-  /** Why it is unavailable. */
+  /** Why the server is unavailable. */
   failure: Error;
   readonly #context: ServerContext;
   /** The name of the hash and of the channel. */
   readonly #name: string;
   /** One client for commands, and one for the subscription. Empty while disconnected. */
   #clients: readonly Client[] = [];
-  /** Rejects each command in flight. */
+  /** The reject function of each command in flight. */
   readonly #inFlight: Set<(error: Error) => void> = new Set();
   #progressAtMs = 0;
   #isPolling = false;

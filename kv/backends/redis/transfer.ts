@@ -11,7 +11,7 @@ export async function transferState(target: RedisAcceptor, sources: readonly Red
   if (!(await target.server.reserve(task, RESERVE_MS))) return false;
   const renew = (): Promise<unknown> => target.server.reserve(task, RESERVE_MS, true);
   for (const source of sources.filter(({ id }) => id !== target.id)) {
-    // The target's keys come first. A source may have purged one of them, and only its floor shows that (3.13).
+    // The target's keys come first. A source may have purged one of them, which only its low-water mark shows (3.13).
     for (const owner of [target, source])
       for await (const keys of owner.scan('all')) await Promise.all([copy(source, target, keys), renew()]);
   }
@@ -19,7 +19,7 @@ export async function transferState(target: RedisAcceptor, sources: readonly Red
   return true;
 }
 
-/** It copies the floor even if there are no keys. */
+/** Copies these keys. The low-water mark is copied even if there are none. */
 async function copy(source: RedisAcceptor, target: RedisAcceptor, keys: readonly Key[]): Promise<void> {
   const rest = [...keys];
   do {

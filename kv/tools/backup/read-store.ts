@@ -36,7 +36,7 @@ export function readCell(bucket: string, key: Key, signal: AbortSignal): Promise
 
 /**
  * Yields the entries of a bucket in batches. The index registers of `Versions` are read before all other keys.
- * Otherwise: the listing passes the place of version 8, version 8 is appended, and the index is read. The restored
+ * Otherwise: the listing passes the position of version 8, version 8 is appended, and the index is read. The restored
  * index would name a version that is not in the backup, and `Versions.latest` would find nothing.
  */
 export async function* readBucket(bucket: string, signal: AbortSignal): AsyncGenerator<BackupEntry[]> {

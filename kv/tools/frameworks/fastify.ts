@@ -17,8 +17,9 @@ export interface FastifyApp {
 }
 
 /**
- * Starts a node with the options of `startQuorate` and provides it as `app.quorate`. `app.close()` shuts the node down
- * after the open requests have been answered.
+ * A Fastify plugin that starts a node with the options of `startQuorate` and provides it as `app.quorate`. The
+ * registration fails with the errors of `startQuorate`. `app.close()` shuts the node down after the open requests have
+ * been answered.
  */
 export const fastifyQuorate: (app: FastifyApp, options: QuorateOptions) => Promise<void> = Object.assign(
   async (app: FastifyApp, options: QuorateOptions) => {

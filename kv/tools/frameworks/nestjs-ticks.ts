@@ -1,6 +1,6 @@
 /**
- * Works out which tick a `@Cron` method was called for, because Nest does not say. Its timers fire late but never
- * early, so every instance arrives at the same tick: the latest one that has passed on its own clock.
+ * Determines which tick a `@Cron` method was called for, because Nest does not pass it. Nest's timers fire late but
+ * never early, so every instance arrives at the same tick: the latest one that has passed on its own clock.
  */
 import { newestTicks } from '../../coordination/cron/ticks.ts';
 

@@ -17,6 +17,7 @@ export interface QuorateDynamicModule {
   exports: symbol[];
 }
 
+/** A global Nest module that runs a quorate node. Import `QuorateModule.forRoot(options)` in the root module. */
 export class QuorateModule {
   /**
    * Starts a node with the options of `startQuorate` and provides it to all modules as `QUORATE`. The node shuts down
@@ -49,11 +50,11 @@ const metadata = Reflect as unknown as Metadata;
 const CLAIM_TIMEOUT_MS = 30_000;
 
 /**
- * Makes a `@Cron` method run on one instance per tick. It may stand above or below `@Cron`. The job is identified by
- * the `name` option of `@Cron`, or else by the names of the class and the method.
+ * Makes a `@Cron` method run on one instance per tick. It may be placed above or below `@Cron`. The job is identified
+ * by the `name` option of `@Cron`, or else by the names of the class and the method.
  *
- * A tick runs at most once. It waits up to 30 s for a quorum, and is skipped after that. Calls from the application's
- * own code always run.
+ * A tick runs at most once. It waits up to 30 s for a quorum, and is then skipped with a `timeout` error. Calls from
+ * the application's own code always run.
  */
 export function OncePerTick(): MethodDecorator {
   return (prototype, key, descriptor: PropertyDescriptor) => {

@@ -12,7 +12,8 @@ const KEY = /^(.*):(\d{4}-\d\d-\d\dT[\d:.]+Z)$/s;
 
 /**
  * Pass this to node-cron's `setRunCoordinator` before you schedule tasks with `distributed: true` and a `name`. A tick
- * runs at most once. It waits up to the task's `distributedLease` for a quorum, and is skipped after that.
+ * runs at most once. It waits up to the task's `distributedLease` for a quorum, and is then skipped with a `timeout`
+ * error.
  */
 export const runCoordinator: RunCoordinator = {
   async shouldRun(key, ttlMs) {

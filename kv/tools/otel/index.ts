@@ -1,6 +1,6 @@
 /**
- * `quorate/otel`: the figures of a node for OpenTelemetry, under the names that `metricsText()` gives them, and spans
- * across nodes. It takes the meter and the API that the application has, and depends on no package itself.
+ * `quorate/otel`: OpenTelemetry metrics, under the same names as in `metricsText()`, and traces across nodes. The
+ * application passes in its own meter and API, so this module depends on no OpenTelemetry package.
  */
 import { familiesOf } from '../../node/metric-families.ts';
 import type { Quorate } from '../../node/quorate.ts';
@@ -15,7 +15,7 @@ interface Observer<Instrument> {
   observe(instrument: Instrument, value: number, attributes: Record<string, string | number>): void;
 }
 
-/** What is needed of a `Meter` of `@opentelemetry/api`. */
+/** The part of a `Meter` from `@opentelemetry/api` that `observeMetrics` uses. */
 export interface ObservingMeter<Instrument> {
   createObservableCounter(name: string, options: Description): Instrument;
   createObservableGauge(name: string, options: Description): Instrument;
@@ -33,10 +33,12 @@ const NO_ANSWER_SECONDS = 1;
 const HISTOGRAM_PARTS = ['_bucket', '_sum', '_count'];
 
 /**
- * Reports the node's metrics whenever the meter's readers collect, until the function that it returns is called or the
- * node has ended. A histogram becomes three counters, `..._bucket` with the attribute `le`, `..._sum` and `..._count`:
- * only what is measured one by one can be an OpenTelemetry histogram. A peer that takes over a second to answer has a
- * round trip of 1; the gauges of one that has gone are 0.
+ * Reports the node's metrics to `meter` at every collection, until the node stops or the returned function is called.
+ *
+ * - A histogram is reported as three counters: `..._bucket` with the attribute `le`, `..._sum` and `..._count`.
+ *   OpenTelemetry histograms accept only individual measurements.
+ * - A peer that takes more than a second to answer is reported with a round-trip time of 1 s.
+ * - The gauges of a peer that has disconnected are reported as 0.
  */
 export function observeMetrics<Instrument>(
   quorate: Pick<Quorate, 'node' | 'metrics'>,
@@ -54,7 +56,7 @@ export function observeMetrics<Instrument>(
     }
   }
   const all = [...instruments.values()];
-  /** The SDK goes on with what it was told last, also of what is no more. */
+  /** Resets each gauge series. The SDK keeps exporting the last value of a series, even after the series has ended. */
   let zeroes = new Map<string, (observer: Observer<Instrument>) => void>();
   const observe = async (observer: Observer<Instrument>): Promise<void> => {
     if (quorate.node.isStopping) stop();

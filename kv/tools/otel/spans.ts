@@ -1,9 +1,9 @@
 /**
- * Spans for what is asked of processes and of the store, with the API of OpenTelemetry that the application has. Names
- * and attributes are those of its conventions for calls, messages and databases, as far as they fit.
+ * Creates spans for messages to processes and for store operations, using the application's OpenTelemetry API. Names
+ * and attributes follow the semantic conventions for RPC, messaging and databases where those apply.
  *
- * A span is made only inside of another one: what nobody asked for in a trace costs none. What the store does for an
- * operation, its own messages among them, is within that operation's span and has none.
+ * A span is created only inside another span, so untraced work creates none. The internal messages of a store operation
+ * get no spans of their own.
  */
 import {
   describeValue,
@@ -42,7 +42,7 @@ interface Getter {
   get(carrier: object, key: string): string | undefined;
 }
 
-/** What is needed of `@opentelemetry/api`: the module itself will do. */
+/** The part of `@opentelemetry/api` that `traceCalls` uses. Pass the module itself. */
 export interface TracingApi {
   readonly context: {
     active(): Context;
@@ -66,7 +66,7 @@ export interface TracingApi {
   };
 }
 
-/** The API's `SpanKind` and `SpanStatusCode`. */
+/** The values of the API's `SpanKind` and `SpanStatusCode`. */
 const SERVER = 1;
 const CLIENT = 2;
 const PRODUCER = 3;
@@ -74,10 +74,10 @@ const CONSUMER = 4;
 const ERROR = 2;
 
 const SYSTEM = 'quorate';
-/** In a context: what is done there is part of an operation that has its span. */
+/** A context key that marks work inside a store operation, which gets no further spans. */
 const WITHIN: unique symbol = Symbol('quorate.within');
 
-/** Other nodes may send anything. */
+/** Reads a trace context defensively, because another node may send any term. */
 const GETTER: Getter = {
   keys: (carrier) => Object.keys(carrier),
   get(carrier, key) {
@@ -87,16 +87,17 @@ const GETTER: Getter = {
 };
 
 /**
- * From now on calls, casts and sends, and operations of the store, show in the trace in which they are made; and what a
- * server does for them is part of that trace, on whichever thread or node. The function that it returns ends that.
+ * Enables tracing. Calls, casts, sends and store operations that are made inside a span get child spans. A server that
+ * handles such a message continues the trace, on any thread or node. Returns a function that disables tracing.
  *
  * ```ts
  * import * as api from '@opentelemetry/api';
  * traceCalls(api);
  * ```
  *
- * It is for the calling thread: call it in the file that sets up OpenTelemetry, which Node loads in each thread when it
- * is given as `--import`. On nodes and threads without it a trace ends. Nodes of Erlang are sent nothing of it.
+ * It applies only to the calling thread. Call it in the file that sets up OpenTelemetry, and load that file with
+ * `--import`, so that Node.js runs it in every thread. A trace ends at a thread or node that has not enabled tracing.
+ * Erlang nodes do not receive the trace context.
  */
 export function traceCalls(api: TracingApi): () => void {
   const own = new Spans(api);
@@ -107,8 +108,9 @@ export function traceCalls(api: TracingApi): () => void {
 }
 
 /**
- * For a process that is no server: runs `fn` in a span of that name, which belongs to whoever sent the message that the
- * process received last. Gives what `fn` gives.
+ * Continues a trace in a process that is not a server. It runs `fn` in a span called `name`, whose parent is the span
+ * that sent the last message that `self` received. Returns the result of `fn`. If tracing is disabled or that message
+ * was not traced, it runs `fn` without a span.
  *
  * ```ts
  * const order = await self.receive();
@@ -161,7 +163,7 @@ class Spans implements Follower {
     try {
       return propagation.extract(untraced, Object(carried) as object, GETTER);
     } catch {
-      return untraced; // what a peer has sent must not end the server
+      return untraced; // A malformed context from a peer must not crash the server.
     }
   }
 }
@@ -178,7 +180,7 @@ async function endWith<T>(span: Span, result: Promise<T>, isOfStore: boolean): P
   }
 }
 
-/** Results of the store say what went wrong; that there is nothing is an answer. */
+/** Returns the error code of a tagged store result, or null. `not_found` does not count as an error. */
 function codeOf(value: unknown): string | null {
   const { ok, error } = Object(value) as { readonly ok?: unknown; readonly error?: unknown };
   return ok === false && typeof error === 'string' && error !== 'not_found' ? error : null;
@@ -248,7 +250,7 @@ function describeHandling(by: string, message: unknown): Described {
   return { name, kind: CONSUMER, attributes: messaging(name, 'process') };
 }
 
-/** Whatever the program gave: it is told by whom it is sent with. */
+/** Accepts any value. An invalid destination is reported by the function that sends to it. */
 function describeReceiver(of: unknown): string {
   return of === null ? 'null' : describeServer(of as ServerRef);
 }
@@ -257,7 +259,7 @@ function messaging(operation: string, type: 'send' | 'process'): Attributes {
   return { 'messaging.system': SYSTEM, 'messaging.operation.name': operation, 'messaging.operation.type': type };
 }
 
-/** Spans are told apart by few names: a registered name is one, pids and names that registries keep are not. */
+/** Span names must have low cardinality, so they include a registered name, but not a pid or a registry's key. */
 function withName(operation: string, of: unknown): string {
   const name = isTuple(of) ? of[0] : of;
   return typeof name === 'string' || isAtom(name) ? `${operation} ${String(name)}` : operation;

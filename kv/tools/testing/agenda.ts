@@ -1,4 +1,4 @@
-/** Virtual time: a heap of things to do, by time, then by the order in which they were planned. */
+/** The event queue of virtual time: a heap ordered by due time, and then by the order of scheduling. */
 
 interface Planned {
   readonly atMs: number;
@@ -25,7 +25,7 @@ export class Agenda {
     heap[at] = planned;
   }
 
-  /** Runs the next thing; false when nothing is planned before `untilMs`. */
+  /** Runs the next event. If none is due by `untilMs`, it advances the time to `untilMs` and returns false. */
   step(untilMs: number): boolean {
     const heap = this.#heap;
     const first = heap[0];

@@ -1,26 +1,25 @@
 /**
- * Virtual time for code that runs in promises: one event at a time, then everything that it set going (promises and
- * what they defer), then what was put off to the end of the turn, and only then the next event. Nothing but this order
- * decides what runs when.
+ * A deterministic event loop with virtual time. It runs one event, then all microtasks that the event caused, then the
+ * end-of-turn callbacks, and only then the next event. Nothing else affects the order of execution.
  */
 import { Agenda } from './agenda.ts';
 
-/** After so many events Node's own event loop gets a turn: garbage is finalised, and a test's deadline can fire. */
+/** After this many events the real event loop gets a turn, so that finalizers and test timeouts can run. */
 const EVENTS_PER_TURN = 2000;
 
-/** Node's own, also where that of a simulated machine takes its place. */
+/** The real `setImmediate`, saved before node-globals.ts replaces it. */
 const { setImmediate: yieldTurn } = globalThis;
 
-/** Resolves when Node's own event loop has had a turn. */
+/** Resolves after one turn of the real event loop. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => yieldTurn(resolve));
 }
 
-/** What the clocks of machines show at first, unless it matters. */
+/** The default system time at the start of a simulation. */
 const EPOCH_MS = 1_700_000_000_000;
 
 export class Clockwork {
-  /** What a clock that is right shows when the run begins, in milliseconds since 1970. */
+  /** The true system time at the start of the simulation, in milliseconds since 1970. */
   readonly epochMs: number;
   readonly #agenda: Agenda = new Agenda();
   #endings: (() => void)[] = [];
@@ -42,7 +41,7 @@ export class Clockwork {
     this.#endings.push(run);
   }
 
-  /** Runs until that time, or until `isOver` says so after an event. */
+  /** Runs events until `untilMs`, or until `isOver` returns true after an event. */
   async run(untilMs: number, isOver: () => boolean = () => false): Promise<void> {
     while (!isOver() && this.#agenda.step(untilMs)) {
       await settle();
@@ -61,8 +60,8 @@ export class Clockwork {
 }
 
 /**
- * Resolves when no promise has anything left to do: a tick that a microtask queues runs after all microtasks, those to
- * come too.
+ * Resolves when the microtask queue is empty. A `nextTick` callback that a microtask queues runs after all microtasks,
+ * including those that are queued later.
  */
 export function settle(): Promise<void> {
   return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));

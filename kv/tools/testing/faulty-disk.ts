@@ -18,7 +18,7 @@ interface Content {
   dirty: Patch[];
 }
 
-/** The buffer with spare capacity that a content is a prefix of, until that capacity is used. */
+/** For a file's content, the larger buffer that it is a prefix of. The entry moves on when an append uses the rest. */
 const rooms: WeakMap<Buffer, Buffer> = new WeakMap();
 
 /** Leaves `before` unchanged. An append does not copy it, or writing a log would take quadratic time. */

@@ -1,9 +1,9 @@
 /**
- * For tests of programs that use quorate: a cluster of real nodes in the process of the test, without sockets, files
- * and threads, under virtual time.
+ * `quorate/testing`: a cluster of real nodes inside the test process, with virtual time and without sockets, files or
+ * threads.
  *
- * What is simulated is the machines: their clocks, disks and connections. The nodes are those of production, with
- * `threads: 0`. The same seed gives the same run, as long as the tested code takes nothing from outside of the cluster.
+ * Only the machines are simulated: their clocks, disks and connections. The nodes run the production code with
+ * `threads: 0`. The same seed gives the same run, as long as the tested code takes no input from outside the cluster.
  */
 export { simulate } from './simulate.ts';
 export type { SimulateOptions } from './simulate.ts';

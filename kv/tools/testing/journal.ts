@@ -1,6 +1,6 @@
 /**
- * Everything that happens in a run, in order: each event goes into a digest, and to whoever prints it. Two runs that
- * differ in one event, in its time or in one byte that was delivered have different digests.
+ * The event log of a simulation. Each event is added to a digest, and optionally printed. Two runs have different
+ * digests if they differ in one event, its time or one delivered byte.
  */
 
 export class Journal {
@@ -16,7 +16,7 @@ export class Journal {
     return this.#digest.toString();
   }
 
-  /** Something happened on machine `who`, or (-1) to all. */
+  /** Records an event on the machine with this index, or on all machines for -1. */
   note(atMs: number, who: number, what: string, detail = '', bytes?: Uint8Array): void {
     this.events += 1;
     const digest = this.#digest;
@@ -36,7 +36,7 @@ export class Journal {
 export class Digest {
   #low = 0x811c9dc5;
   #high = 0x1b873593;
-  /** How many numbers were added. */
+  /** The number of values that were added. */
   count = 0;
 
   addNumber(value: number): void {

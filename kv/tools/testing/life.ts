@@ -9,15 +9,15 @@ import { FaultyDisk } from './faulty-disk.ts';
 import type { Journal } from './journal.ts';
 import { Random } from './random.ts';
 
-/** So many random bytes are a nonce, whose value decides nothing: it is drawn apart, and moves no other draw. */
+/** A request for this many random bytes is a nonce. Nonces have their own stream, so they do not shift other draws. */
 const SECRET_BYTES = 32;
 
-/** Shortest wait: a timer for a fraction that the clock cannot show would stand still for ever. */
+/** The shortest timer delay. A delay too small to advance the clock could repeat forever at the same time. */
 const LEAST_MS = 0.001;
 const FREE_TURNS = 200;
 const NO_TIMER: TimerHandle = { cancel: () => undefined };
 
-/** What outlives a program: the disk, and the clock. */
+/** A simulated machine. Its disk and its clock outlive the OS processes that run on it. */
 export interface Machine {
   readonly name: string;
   readonly place: number;
@@ -25,13 +25,13 @@ export interface Machine {
   readonly folders: Map<string, FaultyDisk>;
   /** The disk is full while this count of faults is above 0. */
   fullDisk: number;
-  /** The disk hangs until this time and then completes what it was asked for. */
+  /** The disk hangs until this time, and then completes its pending operations. */
   diskBackMs: number;
-  /** Of the system's clock against true time. */
+  /** The offset of the system clock from the true time. */
   skewMs: number;
-  /** How fast the machine's clocks run. */
+  /** The rate of the machine's clocks relative to the true time. */
   readonly rate: number;
-  /** A busy machine looks at its timers only so often. */
+  /** Timers fire only at multiples of this interval, as on a busy machine. With 0, they fire on time. */
   readonly lateMs: number;
 }
 
@@ -40,22 +40,22 @@ export interface LifeOptions {
   readonly clockwork: Clockwork;
   readonly journal: Journal;
   readonly seed: number;
-  /** How long the disk takes. */
+  /** Draws the latency of a disk write. */
   readonly saveMs: () => number;
 }
 
 export class Life {
   readonly machine: Machine;
   readonly env: Env;
-  /** Timers that keep the program alive, and neither ran nor were cancelled. */
+  /** The number of pending timers that would keep the OS process alive. */
   timers = 0;
   isOver = false;
-  /** When it went on after it had stood still, and whether the whole machine was asleep. */
+  /** When the last pause ended, and whether the whole machine was suspended. */
   woke: { readonly atMs: number; readonly wasAsleep: boolean } = { atMs: -Infinity, wasAsleep: false };
   #isFrozen = false;
   #turnsInRow = 0;
   #turnDueMs = 0;
-  /** While the machine was asleep its timers stood still, too; only the system's clock shows what passed. */
+  /** The total time for which the machine was suspended. Only the system clock advances during a suspension. */
   #sleptMs = 0;
   #asleepSinceMs: number | null = null;
   readonly #options: LifeOptions;
@@ -74,12 +74,12 @@ export class Life {
     return this.#isFrozen;
   }
 
-  /** Runs `fn` in that life, when it is its turn and unless it is over. */
+  /** Runs `fn` after a delay, subject to the rules of `do`. */
   after(delayMs: number, what: string, fn: () => void): void {
     this.#options.clockwork.after(delayMs, () => this.do(what, fn));
   }
 
-  /** What happens to the program now: held back while it stands still. */
+  /** Runs `fn` now. It is postponed while the incarnation is paused, and dropped if the incarnation has ended. */
   do(what: string, fn: () => void): void {
     if (this.isOver) return;
     if (this.#isFrozen) {
@@ -115,13 +115,13 @@ export class Life {
     for (const fn of this.#atEnd) queueMicrotask(fn);
   }
 
-  /** For what a program awaits before it is gone: when it has ended no time brings that any more. */
+  /** Runs `fn` when the incarnation ends. This releases cleanup code that would otherwise wait for a timer forever. */
   atEnd(fn: () => void): void {
     if (this.isOver) queueMicrotask(fn);
     else this.#atEnd.push(fn);
   }
 
-  /** As Node's, its timers find in an AsyncLocalStorage what whoever set them has there, as his process. */
+  /** Creates the `Env`. As in Node.js, its callbacks run in the async context of the code that scheduled them. */
   #createEnv(): Env {
     const { clockwork, machine } = this.#options;
     const random = this.#random;
@@ -142,7 +142,7 @@ export class Life {
     };
   }
 
-  /** Work takes no time, until it goes on without a pause: it may be a loop that waits for a timer. */
+  /** Event loop turns take no virtual time, until many follow each other: that may be a loop that waits for a timer. */
   #turnMs(): number {
     const { nowMs } = this.#options.clockwork;
     this.#turnsInRow = nowMs <= this.#turnDueMs ? this.#turnsInRow + 1 : 0;
@@ -204,7 +204,7 @@ export class Life {
   }
 }
 
-/** `fn` with what the present code has in its AsyncLocalStorages; `AsyncResource.bind` costs several times as much. */
+/** Binds `fn` to the current async context. `AsyncResource.bind` is several times slower. */
 function inContext(fn: () => void): () => void {
   const caller = new AsyncResource('quorate.simulated');
   return () => caller.runInAsyncScope(fn);

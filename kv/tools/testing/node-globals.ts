@@ -1,11 +1,10 @@
 /**
- * The clock and the timers that code on a simulated node has. Programs take them from Node, not from an `Env`: while
- * there is a simulated cluster, `setTimeout`, `Date` and their like ask who calls. On a node they are those of its
- * machine, and end with it; everywhere else, as in the test itself, they are what they were.
+ * Replaces the global timers and clock while a simulated cluster exists, because applications use those instead of an
+ * `Env`. Called on a simulated node, `setTimeout`, `Date` and similar functions use that node's machine, and their
+ * timers end with the node. Called anywhere else, such as in the test itself, they behave as usual.
  *
- * JavaScript cannot be interrupted: of a program that crashed, promises still reject that nobody awaits. On a real
- * machine it would be gone, so nobody hears of them. One that runs would be ended by such a promise, which fails the
- * test.
+ * Unhandled rejections on simulated nodes are intercepted too. They are ignored if the node has crashed, because a real
+ * OS process would no longer exist. On a running node they fail the test, because they would end a real process.
  */
 import type { Abortable } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
@@ -18,16 +17,16 @@ import { presentEnv, realEnv } from '../../../runtime/internal.ts';
 type Callback = (...args: unknown[]) => void;
 type Replace = (object: object, name: string, replacement: unknown) => void;
 
-/** Those whose number was asked for, from -2 down: above are Node's own, and what programs take for none. */
+/** The timers that were converted to a number. Their ids count down from -2, to avoid real ids, 0 and -1. */
 const numbered: NodeTimer[] = [];
 
-/** Node makes 1 of anything longer. */
+/** Node.js treats a longer delay as 1 ms. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** A node may have an `env` of its own that only replaces the disk. */
 const hasRealTime = (env: Env): boolean => env.setTimer === realEnv.setTimer;
 
-/** Stands for what `setTimeout` returns. */
+/** A simulated `Timeout` object, as `setTimeout` returns it. */
 class NodeTimer {
   readonly #env: Env;
   readonly #run: () => void;
@@ -106,7 +105,7 @@ function replaceTimers(replace: Replace): void {
   }
 }
 
-/** Those of `node:timers/promises`. */
+/** Replaces the functions of `node:timers/promises`. */
 function replacePromisedTimers(replace: Replace): void {
   const onNodes = (object: object, name: string, simulated: (env: Env, ...args: never[]) => unknown): void => {
     const real = Reflect.get(object, name) as Callback;
@@ -122,7 +121,7 @@ function replacePromisedTimers(replace: Replace): void {
   onNodes(promises.scheduler, 'yield', (env) => sleepIn(env, 0));
 }
 
-/** As in Node, who was slow gets the ticks that he has missed. */
+/** A simulated `setInterval` iterator. As in Node.js, a slow consumer receives the ticks that it has missed. */
 async function* tickIn(env: Env, delayMs: unknown, value: unknown, options?: Abortable): AsyncGenerator {
   for (let dueMs = env.now(); ;) {
     dueMs += Number(delayMs) || 0;
@@ -150,7 +149,7 @@ function replaceClock(replace: Replace): void {
   const now = (): number => {
     const env = presentEnv();
     if (!hasRealTime(env)) return env.systemTime();
-    // who has put a stub there gives this function back
+    // Respect a stub on the real `Date.now`. Restoring that stub may put this function there, which must not recurse.
     return Date.now === now ? realNow() : Date.now();
   };
   const clock = new Proxy(Date, {
@@ -181,17 +180,17 @@ function replaceEmit(replace: Replace, onRejection: OnRejection): void {
   });
 }
 
-/** What a program on a node rejects and nobody awaits. */
+/** Receives an unhandled rejection on a simulated node. */
 type OnRejection = (env: Env, reason: unknown) => void;
 
-/** Until the returned function is called. */
+/** Installs the replacements, and returns a function that restores the originals. */
 export function replaceGlobals(onRejection: OnRejection): () => void {
   const undo: (() => void)[] = [];
   const replace: Replace = (object, name, replacement) => {
     const former: unknown = Reflect.get(object, name);
     Reflect.set(object, name, replacement);
     undo.push(() => {
-      // whoever has put something else there since then takes care of it himself
+      // If other code has replaced the value since, that code is responsible for restoring it.
       if (Reflect.get(object, name) === replacement) Reflect.set(object, name, former);
     });
   };

@@ -1,30 +1,34 @@
-/** What a test says of its cluster, checked before anything starts. */
+/** The options of a simulated cluster. They are validated before anything starts. */
 import { assertKnown, BadArgumentError, describeValue } from '../../../runtime/internal.ts';
 import { assertQuorateOptions, type QuorateOptions } from '../../node/quorate-options.ts';
 import type { TestNode } from './test-node.ts';
 
+/**
+ * The options of a simulated cluster. The inherited options are passed to `startQuorate` on every node, and
+ * `clusterSize` defaults to `nodes`.
+ */
 export interface TestClusterOptions extends Pick<
   QuorateOptions,
   'buckets' | 'clusterSize' | 'leaseMs' | 'locks' | 'storage'
 > {
-  /** How many there are: `n1`, `n2`, ...; default 3. */
+  /** The number of nodes, from 1 to 64. They are named `n1`, `n2` and so on. Default: 3. */
   readonly nodes?: number;
-  /** Decides everything that is left to chance, as which message comes first. Default 1. */
+  /** The seed of all random choices, such as the order of messages. An integer from 0 to 2^32 - 1. Default: 1. */
   readonly seed?: number;
-  /** How long a message is under way, in milliseconds; default from 0.1 to 5. */
+  /** The minimum and maximum network latency, in milliseconds. Default: `[0.1, 5]`. */
   readonly latencyMs?: readonly [least: number, most: number];
-  /** What the clocks show when the cluster begins; default 2025-01-01T00:00:00Z. */
+  /** The system time at which the cluster starts. Default: `2025-01-01T00:00:00Z`. */
   readonly startsAt?: Date | string;
   /**
-   * What the program of each node does as soon as it is ready, also when it is started again: its schedules, its
-   * servers.
+   * The application's startup code, which may define schedules or start servers. It runs on each node as soon as the
+   * node is ready, and again after every restart.
    */
   readonly program?: (node: TestNode) => unknown;
 }
 
 export interface CheckedOptions extends Pick<Required<TestClusterOptions>, 'nodes' | 'seed' | 'latencyMs' | 'program'> {
   readonly epochMs: number;
-  /** For `startQuorate`. */
+  /** The options that are passed to `startQuorate`. */
   readonly own: Pick<QuorateOptions, 'buckets' | 'clusterSize' | 'leaseMs' | 'locks' | 'storage'>;
 }
 
@@ -40,7 +44,7 @@ const NAMES: Readonly<Record<keyof TestClusterOptions, true>> = {
   locks: true,
   storage: true,
 };
-/** The network counts them in six bits. */
+/** The simulated network encodes the index of a machine in six bits. */
 const NODES_MAX = 64;
 export const SEED_MAX: number = 2 ** 32 - 1;
 

@@ -1,7 +1,7 @@
 /**
- * Seeded random numbers (xoshiro128**): the same seed gives the same run on every machine. A run draws from many
- * streams, one per purpose, so that a run with one thing less is the same run in all else: that is what makes shrinking
- * work.
+ * Seeded random numbers (xoshiro128**). The same seed gives the same sequence on every machine. A simulation uses a
+ * separate stream for each purpose, so removing one operation or fault leaves the other draws unchanged. Shrinking a
+ * failing run depends on that.
  */
 
 export class Random {
@@ -18,7 +18,7 @@ export class Random {
     }
   }
 
-  /** In [0, 2^32). */
+  /** Returns an integer in [0, 2^32). */
   word(): number {
     const s = this.#state;
     const s0 = s[0] as number;
@@ -33,12 +33,12 @@ export class Random {
     return result;
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1) with 32 random bits. */
   unit(): number {
     return this.word() / 2 ** 32;
   }
 
-  /** In [0, 1), with all the bits that a number has there. */
+  /** Returns a number in [0, 1) with 53 random bits. */
   precise(): number {
     return (this.word() * 2 ** 21 + (this.word() >>> 11)) / 2 ** 53;
   }
@@ -61,7 +61,7 @@ export class Random {
   }
 }
 
-/** The stream of one purpose of a run: `streamOf(seed, 'operation', 3)`. */
+/** Returns the stream for one purpose in a run, as in `streamOf(seed, 'operation', 3)`. */
 export function streamOf(seed: number, purpose: string, index = 0): Random {
   let mixed = seed >>> 0;
   for (let i = 0; i < purpose.length; i++) mixed = Math.imul(mixed ^ purpose.charCodeAt(i), 0x01000193);

@@ -1,4 +1,4 @@
-/** A test in a simulated cluster, once or with many seeds, that says how to run again what went wrong. */
+/** Runs a test in a simulated cluster with one or more seeds, and reports how to reproduce a failure. */
 import { assertOptions, BadArgumentError } from '../../../runtime/internal.ts';
 import { assertWhole, SEED_MAX, type TestClusterOptions } from './options.ts';
 import { explained } from './story.ts';
@@ -6,13 +6,14 @@ import { TestCluster } from './test-cluster.ts';
 
 const SEEDS_MAX = 1_000_000;
 
+/** The options of `simulate`. */
 export interface SimulateOptions extends TestClusterOptions {
-  /** How many seeds to try, one after the other from `seed` on, each with a cluster of its own; default 1. */
+  /** The number of consecutive seeds to try, starting at `seed`. Each gets a new cluster. Default: 1. */
   readonly seeds?: number;
 }
 
 /**
- * Runs a test in a cluster of its own, and closes that at the end, however it ends.
+ * Runs `test` in a new simulated cluster for each seed. The cluster is closed afterwards, even if the test fails.
  *
  * ```ts
  * await simulate({ nodes: 3, seeds: 50 }, async ({ nodes: [n1, n2] }) => {
@@ -21,8 +22,9 @@ export interface SimulateOptions extends TestClusterOptions {
  * });
  * ```
  *
- * Rejects with what the test throws, or a program on a node rejects with nobody to await it, at the first seed that it
- * happens with. The message then ends with the seed, which as `seed` runs the same again, and with what happened.
+ * It stops at the first seed that fails, and rejects with the test's error or with an unhandled rejection from a node.
+ * The seed and the last events are appended to the error message. Pass that seed as `seed` to reproduce the failure. It
+ * also rejects with the errors of `TestCluster.start`.
  */
 export async function simulate(options: SimulateOptions, test: (cluster: TestCluster) => unknown): Promise<void> {
   if (typeof test !== 'function')

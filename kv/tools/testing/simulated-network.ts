@@ -1,7 +1,7 @@
 /**
- * Connections between simulated machines, as TCP has them: what is written arrives in order or not at all, and a
- * connection that broke loses what was under way. Packets of a blocked direction wait and are sent again when it is
- * open; a broken connection is noticed by each end at its own time, or only by its silence.
+ * TCP-like connections between simulated machines. Bytes arrive in order or not at all, and a broken connection loses
+ * the bytes in flight. Packets in a blocked direction are retransmitted when it is unblocked. Each end notices a broken
+ * connection at its own time, or never.
  */
 import type { Random } from './random.ts';
 import type { Clockwork } from './clockwork.ts';
@@ -15,7 +15,7 @@ export interface NetworkOptions {
   readonly journal: Journal;
   readonly random: Random;
   readonly latencyMs: readonly [least: number, most: number];
-  /** What the system takes before a writer has to wait. */
+  /** The size of the kernel's send buffer. Bytes beyond it count toward backpressure. */
   readonly kernelBytes: number;
 }
 
@@ -35,7 +35,7 @@ export class SimulatedNetwork {
   readonly options: NetworkOptions;
   readonly #listeners: Map<number, { readonly life: Life; readonly accept: Accept }> = new Map();
   readonly #pairs: Set<Pair> = new Set();
-  /** Directions, as `from * 64 + to`. */
+  /** The blocked directions, each encoded as `from * 64 + to`. */
   readonly #blocked: Set<number> = new Set();
   readonly #slowness: Map<number, number> = new Map();
 
@@ -62,7 +62,7 @@ export class SimulatedNetwork {
     };
   }
 
-  /** Who listens on a machine now; null: nobody. */
+  /** Returns the current listener on a machine, or null. */
   listenerAt(place: number): { readonly life: Life; readonly accept: Accept } | null {
     const found = this.#listeners.get(place);
     return found === undefined || found.life.isOver ? null : found;
@@ -84,7 +84,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Both directions take that many times longer; 1: as ever. */
+  /** Multiplies the latency between two machines in both directions. A factor of 1 restores it. */
   slow(a: number, b: number, times: number): void {
     this.#slowness.set(a * 64 + b, times);
     this.#slowness.set(b * 64 + a, times);
@@ -95,9 +95,7 @@ export class SimulatedNetwork {
     this.#slowness.clear();
   }
 
-  /**
-   * Every connection between two machines breaks; each end notices after as long as `noticeMs` says, Infinity: never.
-   */
+  /** Breaks every connection between two machines. Each end notices it after `noticeMs()`, or never for Infinity. */
   break(a: number, b: number, noticeMs: () => number): void {
     for (const pair of [...this.#pairs]) {
       const { dialled, accepted } = pair;
@@ -106,7 +104,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** A program ended: its machine's system tells the others, or (the whole machine is gone) nobody does. */
+  /** Breaks the connections of an incarnation that has ended. Its peers get a reset, unless `sendsReset` is false. */
   onLifeOver(life: Life, isTold: boolean): void {
     for (const pair of [...this.#pairs]) {
       for (const end of [pair.dialled, pair.accepted]) {
@@ -130,7 +128,7 @@ export class SimulatedNetwork {
   }
 }
 
-/** Two ends of one connection. */
+/** The two ends of one connection. */
 class Pair {
   readonly dialled: End;
   readonly accepted: End;
@@ -219,7 +217,7 @@ class End implements Connection {
     this.life?.after(delayMs, '', () => this.#finish(reason));
   }
 
-  /** Something that the other end sent is there. */
+  /** Handles a packet from the other end. */
   take(packet: Packet): void {
     switch (packet.kind) {
       case 'dial':
@@ -239,7 +237,7 @@ class End implements Connection {
     }
   }
 
-  /** Some of what was written has gone. */
+  /** Called when a packet has left the send buffer. */
   onTaken(): void {
     if (!this.#isFull || this.bufferedBytes > 0) return;
     this.#isFull = false;
@@ -262,7 +260,7 @@ class End implements Connection {
   }
 }
 
-/** What is under way from one end to the other. */
+/** The packets in flight from one end to the other. */
 class Lane {
   bytes = 0;
   readonly #network: SimulatedNetwork;
@@ -270,7 +268,7 @@ class Lane {
   readonly #packets: Packet[] = [];
   #isCut = false;
   #dueMs = 0;
-  /** Packets whose time came while the direction was blocked. */
+  /** The number of packets that became due while the direction was blocked. */
   #stalled = 0;
 
   constructor(network: SimulatedNetwork, from: End) {
@@ -296,7 +294,7 @@ class Lane {
 
   resume(): void {
     const { clockwork, random } = this.#network.options;
-    // what was lost is sent again after a while
+    // Blocked packets arrive after a retransmission delay.
     const againMs = random.between(0.1, 200);
     for (let i = 0; i < this.#stalled; i++) clockwork.after(againMs, this.#next);
     this.#stalled = 0;

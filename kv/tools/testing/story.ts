@@ -1,13 +1,13 @@
-/** What happened in a simulated cluster, in words, and how it gets into the error of a test. */
+/** Formats the event log of a simulated cluster, and appends it to the error of a failed test. */
 import { inspect } from 'node:util';
 import { hasCode } from '../../../runtime/index.ts';
 import { messageOf } from '../../../runtime/internal.ts';
 
-/** How much of what happened an error tells. */
+/** The number of log lines that an error includes. */
 const TOLD_LINES = 30;
 const TEXT_CHARACTERS_MAX = 80;
 
-/** On one line, as far as there is room. */
+/** Puts the string on one line and truncates it. */
 export function shorten(text: string): string {
   const line = text.replace(/\s+/g, ' ');
   return line.length > TEXT_CHARACTERS_MAX ? `${line.slice(0, TEXT_CHARACTERS_MAX - 3)}...` : line;
@@ -18,7 +18,9 @@ export const describeFunction = (fn: (...args: never[]) => unknown): string => f
 export const describeResult = (value: unknown): string =>
   shorten(inspect(value, { depth: 2, breakLength: Infinity, maxStringLength: TEXT_CHARACTERS_MAX }));
 
-/** The same error, so that runners show it as they do, with what helps to find out why. */
+/**
+ * Appends the seed and the last events to an error. It reuses the error object, so that test runners still show diffs.
+ */
 export function explained(thrown: unknown, seed: number, story: readonly string[]): Error {
   const isOurs = thrown instanceof Error && !Object.isFrozen(thrown);
   const error = isOurs ? thrown : new Error(messageOf(thrown), { cause: thrown });
@@ -33,13 +35,13 @@ export function explained(thrown: unknown, seed: number, story: readonly string[
     ...(left > 0 ? [`  (${left} lines before)`] : []),
     ...told.map((line) => `  ${line}`),
   ];
-  // that of a DOMException cannot be assigned
+  // The message of a DOMException cannot be assigned.
   Object.defineProperty(error, 'message', {
     value: `${message}\n\n${lines.join('\n')}\n`,
     writable: true,
     configurable: true,
   });
-  // runners print the stack, which has the message as it was
+  // Test runners print the stack, which contains the original message.
   error.stack = stack.includes(message) ? stack.replace(message, () => error.message) : `${error.message}\n${stack}`;
   return error;
 }

@@ -1,6 +1,11 @@
 /**
- * A cluster of real nodes in the process of a test, under virtual time: minutes pass in milliseconds, and a seed
- * decides everything that is left to chance, so that what was found once is found again.
+ * A cluster of real nodes inside the test process. Time is virtual, so minutes pass in milliseconds, and a seed
+ * determines every random choice, so failures are reproducible.
+ *
+ * Invariants:
+ *
+ * - Only one cluster exists at a time, because it replaces the global timers and clock.
+ * - Virtual time advances only while the test awaits an operation of the cluster (waits.ts).
  */
 import { Exit, isPid, QuorateError, type Env, type Pid } from '../../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../../runtime/internal.ts';
@@ -16,14 +21,16 @@ import { Waits } from './waits.ts';
 import { SimulatedWorld, type Site } from './world.ts';
 
 const WITHIN_MS = 600_000;
-/** Enough for the nodes to reconnect, get new leases and run what is overdue. */
+/**
+ * The part of a skipped duration that is simulated. It lets the nodes reconnect, get new leases and run overdue work.
+ */
 const RESUMED_MS = 60_000;
 const SAVE_MS = [0.1, 5] as const;
 
-/** Nodes have names that are as short as `n1` in a test. */
+/** A node, or its short name such as `'n1'`. */
 export type NodeOrName = TestNode | string;
 
-/** Typed as the usual three, so that `const [n1, n2, n3] = cluster.nodes` is what it looks like. */
+/** The nodes of a cluster. The type assumes at least three, so that `const [n1, n2, n3] = cluster.nodes` compiles. */
 export type TestNodes = readonly [n1: TestNode, n2: TestNode, n3: TestNode, ...more: TestNode[]];
 
 class TestWorld extends SimulatedWorld {
@@ -50,13 +57,19 @@ class TestWorld extends SimulatedWorld {
   }
 }
 
-/** Nodes of two would have the same names, by which the code that they share knows them. */
+/** The open cluster. The nodes of two clusters would have the same names, which their shared modules use as keys. */
 let present: TestCluster | null = null;
 
+/**
+ * A simulated cluster for tests, with virtual time and injectable faults. `simulate` starts and closes one for you.
+ *
+ * Only one cluster can be open in an OS process, and starting another one closes it. Methods that take a node fail with
+ * `badarg` if it is not in this cluster. Methods that advance time reject with `closed` after `close`.
+ */
 export class TestCluster {
   readonly seed: number;
   readonly nodes: TestNodes;
-  /** In [0, 1), as the seed decides: for what a test leaves to chance. */
+  /** Returns a number in [0, 1) that is determined by the seed. Use it for a test's own random choices. */
   readonly random: () => number;
   readonly #world: TestWorld;
   readonly #waits: Waits;
@@ -89,14 +102,14 @@ export class TestCluster {
   }
 
   /**
-   * Starts a cluster, and resolves when all its nodes are ready and their `program` has returned.
+   * Starts a cluster, and resolves when all of its nodes are ready and `program` has returned on each.
    *
    * ```ts
    * await using cluster = await TestCluster.start({ nodes: 3, seed: 7 });
    * ```
    *
-   * Close it at the end of the test, also of one that failed: `simulate` does. Rejects with `badarg`, with what
-   * `program` throws, and `timeout`, saying what the nodes waited for.
+   * Close the cluster at the end of the test, even if the test fails. Rejects with `badarg` for invalid options, with
+   * any error that `program` throws, and with `timeout` if the nodes are not ready within ten simulated minutes.
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const checked = checkOptions(options, 'TestCluster.start');
@@ -110,29 +123,29 @@ export class TestCluster {
       await cluster.close().catch(() => undefined);
       throw explained(error, cluster.seed, story);
     }
-    // how they came to be ready matters to nobody
+    // The startup events would only clutter the report of a failure.
     story.length = 0;
     return cluster;
   }
 
-  /** What the clocks of the nodes show. */
+  /** The current simulated system time. */
   get now(): Date {
     return new Date(this.#world.clockwork.epochMs + this.#world.nowMs);
   }
 
-  /** What happened so far, a line each. */
+  /** The events since the cluster became ready, one line each. */
   get story(): readonly string[] {
     return this.#world.story;
   }
 
-  /** The node with that name, or the node of a process such as an actor. @throws `badarg` */
+  /** Returns the node with this name, or the node that runs this process. @throws `badarg` */
   node(name: NodeOrName | Pid): TestNode {
     const node = isPid(name) ? name.node.replace(/@.*/, '') : name;
     return this.nodes[this.#siteOf(node, 'node').place] as TestNode;
   }
 
   /**
-   * Lets `ms` pass. Every heartbeat is simulated, so an hour takes several seconds.
+   * Advances the simulated time by `ms` milliseconds. Every heartbeat is simulated, so an hour takes several seconds.
    *
    * With `skip`, all nodes are paused until the last minute, and any duration takes a fraction of a second. The timers
    * that have become due then run late and once. As after a real pause, the nodes have lost their locks.
@@ -148,8 +161,8 @@ export class TestCluster {
   }
 
   /**
-   * Lets time run until `condition` is true, which is asked after everything that happens. Rejects with what it throws,
-   * with `timeout`, and with `badarg` when it gives a promise.
+   * Advances time until `condition` returns true. The condition is checked after every event, and must be synchronous.
+   * Rejects with any error that it throws, with `timeout` after `withinMs`, and with `badarg` if it returns a promise.
    *
    * ```ts
    * await cluster.until(() => sent.length === 3);
@@ -170,8 +183,8 @@ export class TestCluster {
   }
 
   /**
-   * Time stands still until that promise has settled: for what takes real time, as a request to a real database.
-   * Whatever else waits for the outside sees the time of the cluster fly by.
+   * Stops the simulated time until `promise` settles, and returns its result. Use it for real I/O, such as a database
+   * query. Otherwise simulated time races ahead while the I/O is in flight.
    *
    * ```ts
    * const text = await cluster.pauseFor(readFile('prices.json', 'utf8'));
@@ -182,8 +195,8 @@ export class TestCluster {
   }
 
   /**
-   * Nothing goes between two nodes any more, or between one and all others; nobody is told, as when a cable is pulled.
-   * What was under way arrives after `heal`.
+   * Partitions two nodes from each other, or one node from all others if `other` is omitted. As with an unplugged
+   * cable, the nodes get no notification. Packets in flight are held until `heal`.
    */
   cut(one: NodeOrName, other?: NodeOrName): void {
     const a = this.#siteOf(one, 'cut');
@@ -195,26 +208,26 @@ export class TestCluster {
     }
   }
 
-  /** Undoes every `cut`. */
+  /** Ends all partitions that `cut` has created. */
   heal(): void {
     this.#world.note(-1, 'all connections heal');
     this.#world.network.heal();
   }
 
-  /** Ends a node at once, as a power loss does: only what it had synced to its disk is sure to survive. */
+  /** Simulates a power loss. Only data that the node has synced to disk is sure to survive. @throws `node_down` */
   crash(node: NodeOrName): void {
     this.#world.crash(this.#running(node, 'crash'), true);
   }
 
-  /** The program of a node is asked to end, as by SIGTERM. Resolves when it has. */
+  /** Shuts a node down gracefully, and resolves when it has stopped. Rejects with `node_down` if it is not running. */
   async stop(node: NodeOrName): Promise<void> {
     const site = this.#running(node, 'stop');
     await this.#settled(this.#world.stop(site), `stop ${nameOf(site)}`, {});
   }
 
   /**
-   * Starts the program of a node that crashed or was stopped. Resolves when it is ready, and its `program` has
-   * returned; without a quorum it rejects with `timeout`, and the node goes on all the same.
+   * Starts a node that has crashed or stopped, and resolves when it is ready and `program` has returned. Rejects with
+   * `badarg` if the node is running. Without a quorum it rejects with `timeout`, but the node keeps running.
    */
   async restart(node: NodeOrName, options: WithinOptions = {}): Promise<void> {
     this.#assertOpen();
@@ -232,9 +245,9 @@ export class TestCluster {
   }
 
   /**
-   * Ends everything at once. Resolves when nothing of it is left: no timer, no process, no file. What is still awaited
-   * of the cluster stays pending. Rejects with what a program on a node rejected and nobody awaited, if anything: on a
-   * real machine that had ended it.
+   * Stops all nodes immediately, and restores the global timers and clock. Operations of the cluster that are still
+   * pending never settle. Rejects with the first unhandled rejection on a node, if there was one, because that would
+   * have ended a real OS process.
    */
   close(): Promise<void> {
     this.#closed ??= this.#close();
@@ -246,7 +259,8 @@ export class TestCluster {
   }
 
   /**
-   * A runner that gave a test up, since it took too long, has left its cluster open: the next test is not to suffer.
+   * Closes this cluster for a new one. A test that has timed out leaves its cluster open, which must not block the
+   * next.
    */
   #giveWay(): Promise<void> {
     const what = 'another simulated cluster was started in this process';
@@ -268,10 +282,10 @@ export class TestCluster {
 
   async #close(): Promise<void> {
     this.#waits.close();
-    // what rejected last is only known then
+    // Node.js reports unhandled rejections only at the end of a turn.
     await nextTurn();
     this.#world.end();
-    // by then what was awaited on its nodes has rejected
+    // The pending promises of the stopped nodes reject during this turn, and must still be intercepted.
     await nextTurn();
     this.#restoreGlobals();
     present = null;

@@ -1,30 +1,32 @@
-/** One node of a simulated cluster, as a test sees it. */
+/** A test's handle on one node of a simulated cluster. */
 import { hasCode, QuorateError, type Self } from '../../../runtime/index.ts';
 import { BadArgumentError } from '../../../runtime/internal.ts';
 import type { Quorate } from '../../node/quorate.ts';
 import { describeFunction, describeResult, shorten } from './story.ts';
 
+/** The time limit of a step in a test. */
 export interface WithinOptions {
-  /** How long it may take, by the clock of the cluster; default ten minutes. */
+  /** The limit in simulated milliseconds, after which the step rejects with `timeout`. Default: 600,000. */
   readonly withinMs?: number;
 }
 
-/** The program that runs on its machine. */
+/** The state of the node's machine. */
 interface Program {
-  /** Null while it does not run, and while it starts. */
+  /** Null while the node is stopped or starting. */
   readonly quorate: Quorate | null;
   readonly life: { readonly isOver: boolean } | null;
 }
 
-/** What of the cluster a node needs. */
+/** The functions of the cluster that a node uses. */
 interface Surroundings {
   note(what: string, detail?: string): void;
-  /** Lets time run until it has settled. */
+  /** Advances time until the promise has settled. */
   settled<T>(promise: Promise<T>, what: string, options: WithinOptions): Promise<T>;
 }
 
+/** One node of a `TestCluster`. The object stays valid across crashes and restarts. */
 export class TestNode {
-  /** `n1`, `n2`, ...; its full name is `node.quorate.node.name`. */
+  /** The short name, such as `n1`. The full node name is `node.quorate.node.name`. */
   readonly name: string;
   readonly #site: Program;
   readonly #surroundings: Surroundings;
@@ -39,7 +41,7 @@ export class TestNode {
     return this.#site.quorate !== null;
   }
 
-  /** What `startQuorate` gave to the program of this node. @throws `node_down` */
+  /** The result of `startQuorate` on this node. @throws `node_down` if the node is not running */
   get quorate(): Quorate {
     const { quorate } = this.#site;
     if (quorate !== null) return quorate;
@@ -47,21 +49,21 @@ export class TestNode {
   }
 
   /**
-   * Runs a function in a process of this node: what it imports from the package (`PaxosKV`, `Paxtor`,
-   * `cron`, `GenServer`, `spawn`, ...) is that of the node. Time runs until it has returned. What it has started,
-   * and the locks that it has not given back, stay until the node ends.
+   * Runs `fn` in a new process on this node, and advances time until it returns. Inside `fn`, the package's exports
+   * (`PaxosKV`, `cron`, `spawn` and so on) act on this node. The process stays alive afterwards, so anything that `fn`
+   * has started, and any lock that it still holds, remains until the node stops.
    *
    * ```ts
    * const answer = await n1.run(() => PaxosKV.put('apple', 1)); // { ok: true, value: 1 }
    * ```
    *
-   * Rejects with what the function throws, `timeout` when it has not returned within `withinMs`, and `node_down` when
-   * the node does not run, or ended meanwhile.
+   * Resolves to the result of `fn`. Rejects with any error that `fn` throws, with `timeout` after `withinMs`, and with
+   * `node_down` if the node is not running or stops meanwhile.
    */
   run<T>(fn: (self: Self) => T | Promise<T>, options: WithinOptions = {}): Promise<T> {
     const { life } = this.#site;
     const ran: Promise<T> = this.#run(fn, options).catch((error: unknown) => {
-      // the test has ended that node itself, and may look at this later
+      // The test has stopped this node on purpose, and may await the result later. It is not an unhandled rejection.
       if (life !== null && hasCode(error, 'node_down')) ran.catch(() => undefined);
       throw error;
     });

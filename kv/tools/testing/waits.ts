@@ -1,6 +1,6 @@
 /**
- * When time runs: while somebody waits for something, and only then. So a test that reads a file between two steps, or
- * is slow, is the same test; and whoever waits never has to move the clock himself.
+ * Advances virtual time while a test is waiting for something, and only then. A test therefore never has to drive the
+ * clock, and behaves the same if it is slow or does real I/O between two steps.
  */
 import { runOutside } from '../../../runtime/internal.ts';
 import { nextTurn, settle } from './clockwork.ts';
@@ -17,17 +17,17 @@ export class Waits {
   readonly #world: SimulatedWorld;
   readonly #onThrown: (error: unknown) => void;
   readonly #open: Set<Wait> = new Set();
-  /** Until these have settled time stands still. */
+  /** Time does not advance until these promises have settled. */
   readonly #pauses: Set<Promise<unknown>> = new Set();
   #isRunning = false;
 
-  /** `onThrown` hears what an event throws, as a timer of a program. */
+  /** `onThrown` receives the errors that events throw, such as an application's timer callback. */
   constructor(world: SimulatedWorld, onThrown: (error: unknown) => void) {
     this.#onThrown = onThrown;
     this.#world = world;
   }
 
-  /** Resolves when `isSo` says so, which is asked after each event: true; false when that much time has passed. */
+  /** Resolves to true when `condition` holds after an event, or to false when `withinMs` has passed. */
   until(isSo: () => boolean, withinMs: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       let hasThrown = false;
@@ -40,7 +40,7 @@ export class Waits {
         }
       };
       this.#open.add({ untilMs: this.#world.nowMs + withinMs, isOver, resolve, reject });
-      // the events of the cluster belong to nobody's request
+      // The cluster's events must not inherit the async context of this caller.
       if (!this.#isRunning) runOutside(() => void this.#run());
     });
   }
@@ -54,7 +54,7 @@ export class Waits {
     }
   }
 
-  /** Whatever is still awaited never comes: the test that began it, and left it alone, is not to fail for it. */
+  /** Drops the open waits without settling them, so that a wait that the test has abandoned cannot fail it. */
   close(): void {
     this.#open.clear();
   }
@@ -67,7 +67,7 @@ export class Waits {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // whoever waits for several things at once has begun them all before the first event
+    // Let a test that waits for several things register all of them before the first event.
     await settle();
     while (this.#open.size > 0) {
       try {
@@ -75,7 +75,7 @@ export class Waits {
       } catch (error) {
         this.#onThrown(error);
       }
-      // what follows from what is over happens at the same time
+      // The continuations of finished waits run at the same virtual time.
       await settle();
     }
     this.#isRunning = false;
@@ -84,12 +84,12 @@ export class Waits {
   async #next(): Promise<void> {
     const open = [...this.#open];
     const untilMs = Math.min(...open.map((wait) => wait.untilMs));
-    // whoever comes to wait meanwhile may wait for less, and after `close` nobody does
+    // Stop when the waits change: a new wait may have an earlier deadline, and `close` removes all of them.
     const isOther = (): boolean => this.#open.size !== open.length || this.#pauses.size > 0;
-    // what the test has begun was no event, and what it sent leaves at the end of one
+    // Messages leave at the end of an event, so those that the test has sent need an empty event.
     this.#world.clockwork.after(0, () => undefined);
     await this.#world.run(untilMs, () => isOther() || open.some(isOver));
-    // only then Node tells what was rejected and not awaited: the test may end that node next
+    // Node.js reports unhandled rejections at the end of a turn. That must happen before the test stops the node.
     await nextTurn();
     for (const wait of open) {
       const isEnd = wait.isOver();

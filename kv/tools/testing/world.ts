@@ -1,7 +1,6 @@
 /**
- * A whole cluster in one thread: real nodes with their processes, distribution, cluster servers and buckets, on
- * simulated machines under virtual time. This starts and ends their programs. It knows no copy of the library by
- * itself: the simulations of this repository run broken ones in it.
+ * Starts, stops and crashes real nodes on simulated machines, all in one thread and with virtual time. The library is
+ * passed in as an option, so that the negative controls of this repository can run a modified copy.
  */
 import type { Exit } from '../../../runtime/index.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
@@ -12,41 +11,41 @@ import { Life, type Machine } from './life.ts';
 import { Random } from './random.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 
-/** After that long a program is started again that could not start because the disk was full, or hung. */
+/** The delay before a node is started again after its start failed because of a full or hanging disk. */
 const START_AGAIN_MS = 300;
 
 /** The data directory on every simulated machine. */
 export const DATA_DIR = '/data';
 
-/** A machine with the program that runs on it now. */
+/** A machine together with the node that currently runs on it. */
 export interface Site extends Machine {
   life: Life | null;
-  /** Null while it starts. */
+  /** Null while the node is stopped or starting. */
   quorate: Quorate | null;
-  /** It was asked to end. */
+  /** Whether a graceful shutdown has begun. */
   isStopping: boolean;
-  /** How many programs have run on it. */
+  /** How often a node was started on this machine. */
   lives: number;
 }
 
 export interface WorldHooks {
-  /** A program ended, or will not know what it knew. */
+  /** Called when an incarnation has crashed, stopped or failed to start. */
   onEnded(site: Site, life: Life): void;
-  /** A node noticed that another is gone, or could not reach it. */
+  /** Called when a node has lost its connection to another node, or could not connect to it. */
   onLost(site: Site, other: string): void;
 }
 
 type Range = readonly [least: number, most: number];
 
 export interface WorldOptions {
-  /** Of the library that is to run. */
+  /** The copy of the library to run. */
   readonly system: { readonly startQuorate: typeof startQuorate; readonly Exit: typeof Exit };
   readonly seed: number;
   readonly clockwork?: Clockwork;
   readonly latencyMs: Range;
-  /** How long a disk takes. */
+  /** The range of the disk latency. */
   readonly saveMs: Range;
-  /** Gets a line for each event. */
+  /** Receives a line for each event. */
   readonly print: ((line: string) => void) | null;
 }
 
@@ -54,7 +53,7 @@ export abstract class SimulatedWorld {
   readonly clockwork: Clockwork;
   readonly journal: Journal;
   readonly network: SimulatedNetwork;
-  /** For what the simulation itself decides. */
+  /** The random stream for the simulation's own choices. */
   readonly random: Random;
   readonly sites: Site[] = [];
   hooks: WorldHooks = { onEnded: idle, onLost: idle };
@@ -77,7 +76,7 @@ export abstract class SimulatedWorld {
     });
   }
 
-  /** What else the program of a machine gives to `startQuorate`. */
+  /** Returns the additional options of `startQuorate` for this machine. */
   protected abstract optionsOf(site: Site): QuorateOptions;
 
   protected addSite(clock: Pick<Machine, 'skewMs' | 'rate' | 'lateMs'>): void {
@@ -114,7 +113,7 @@ export abstract class SimulatedWorld {
     this.journal.note(this.nowMs, place, what, detail);
   }
 
-  /** Starts the program of a machine on which none runs. */
+  /** Starts the node of a machine, unless it is already running. */
   start(site: Site): void {
     if (site.life !== null) return;
     site.lives += 1;
@@ -141,7 +140,7 @@ export abstract class SimulatedWorld {
       resolve: (name) => ({ host: name.split('@')[0] as string, port: 1 }),
       logger: (level, text, { code }) => {
         if (!life.isOver) this.note(site.place, level, `${code}: ${text}`);
-        // a real node gets over it, and a test must not
+        // A production node survives these errors, but they must fail a test.
         if (code === 'internal_error' || code === 'signal_failed') this.fail(new Error(`${site.name}: ${text}`));
       },
       ...options,
@@ -173,7 +172,7 @@ export abstract class SimulatedWorld {
     void quorate.node.stop();
   }
 
-  /** The program is asked to end, as by SIGTERM. */
+  /** Shuts the node down gracefully. */
   async stop(site: Site): Promise<void> {
     const { life, quorate } = site;
     if (life === null || quorate === null) return;
@@ -190,7 +189,7 @@ export abstract class SimulatedWorld {
     this.network.onLifeOver(life, true);
   }
 
-  /** Ends everything that still runs. */
+  /** Crashes all nodes that are still running. */
   end(): void {
     for (const site of this.sites) this.crash(site, false);
   }
@@ -215,5 +214,5 @@ export abstract class SimulatedWorld {
 }
 
 function idle(): void {
-  // nobody looks
+  // The hooks do nothing by default.
 }
