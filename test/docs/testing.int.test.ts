@@ -66,7 +66,7 @@ for (const [runner, file, passed] of [
     assert.equal(status, 1, output);
     assert.match(
       output,
-      /1 visits were counted\s+This was seed \d+: with `seed: \d+` it happens again[^]*n2 runs count/,
+      /1 visits were counted\s+The test failed with seed \d+\. Pass `seed: \d+` to reproduce it[^]*n2 runs count/,
     );
   });
 }

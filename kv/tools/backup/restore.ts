@@ -167,7 +167,7 @@ export async function retryWhileUnknown<T>(write: () => Promise<T>): Promise<T> 
       throw new StoreError(
         error.code,
         'unknown',
-        `one attempt may take effect, and the next failed: ${error.message}`,
+        `An earlier attempt may have taken effect, and its retry failed: ${error.message}`,
         { cause: error, details: error.details },
       );
     }

@@ -57,13 +57,13 @@ export function checkOptions(options: TestClusterOptions, of: string): CheckedOp
   const [least, most] = Array.isArray(latencyMs) ? (latencyMs as readonly unknown[]) : [];
   if (!(typeof least === 'number' && typeof most === 'number' && least >= 0 && most >= least && most < Infinity))
     throw new BadArgumentError(
-      `${of}: latencyMs must be the least and the most, as in [1, 20], not ${String(latencyMs)}`,
+      `${of}: latencyMs must be a minimum and a maximum, such as [1, 20], not ${String(latencyMs)}`,
     );
   const epochMs = new Date(startsAt).getTime();
   if (Number.isNaN(epochMs))
-    throw new BadArgumentError(`${of}: startsAt must be a date as 2025-03-30T00:00:00Z, not ${String(startsAt)}`);
+    throw new BadArgumentError(`${of}: startsAt must be a date such as 2025-03-30T00:00:00Z, not ${String(startsAt)}`);
   if (program !== undefined && typeof program !== 'function')
-    throw new BadArgumentError(`${of}: program must be a function, which each node calls, not ${typeof program}`);
+    throw new BadArgumentError(`${of}: program must be a function, not ${typeof program}`);
   assertQuorateOptions({ name: 'n1@127.0.0.1', ...own });
   return {
     nodes,

@@ -28,9 +28,7 @@ export interface SimulateOptions extends TestClusterOptions {
  */
 export async function simulate(options: SimulateOptions, test: (cluster: TestCluster) => unknown): Promise<void> {
   if (typeof test !== 'function')
-    throw new BadArgumentError(
-      `simulate: takes options, then the test as a function of the cluster, not ${typeof test}`,
-    );
+    throw new BadArgumentError(`simulate: the second argument must be the test function, not ${typeof test}`);
   assertOptions(options, 'simulate');
   const { seeds = 1, ...own } = options;
   const { seed: first = 1 } = own;

@@ -29,10 +29,10 @@ export function explained(thrown: unknown, seed: number, story: readonly string[
   const left = story.length - told.length;
   const lines = [
     ...(hasCode(error, 'no_node') || message.includes('no_node')
-      ? ['Code runs on a simulated node by `await node.run(() => ...)`.']
+      ? ['To run code on a simulated node, use `await node.run(() => ...)`.']
       : []),
-    `This was seed ${seed}: with \`seed: ${seed}\` it happens again. What happened:`,
-    ...(left > 0 ? [`  (${left} lines before)`] : []),
+    `The test failed with seed ${seed}. Pass \`seed: ${seed}\` to reproduce it. Events:`,
+    ...(left > 0 ? [`  (${left} earlier events omitted)`] : []),
     ...told.map((line) => `  ${line}`),
   ];
   // The message of a DOMException cannot be assigned.

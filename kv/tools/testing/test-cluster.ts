@@ -170,13 +170,13 @@ export class TestCluster {
    */
   async until(condition: () => boolean, options: WithinOptions = {}): Promise<void> {
     if (typeof condition !== 'function')
-      throw new BadArgumentError(`until: takes a function that says whether it is so, not ${typeof condition}`);
+      throw new BadArgumentError(`until: the condition must be a function, not ${typeof condition}`);
     const isSo = (): boolean => {
       const said: unknown = condition();
       if (!isThenable(said)) return Boolean(said);
       said.then(undefined, () => undefined);
       throw new BadArgumentError(
-        'until: the function must answer at once; else: while (!(await ...)) await cluster.advance(100)',
+        'until: the condition must be synchronous. For an async condition, use: while (!(await ...)) await cluster.advance(100)',
       );
     };
     await this.#wait(isSo, `until ${describeFunction(condition)}`, options);
@@ -201,7 +201,7 @@ export class TestCluster {
   cut(one: NodeOrName, other?: NodeOrName): void {
     const a = this.#siteOf(one, 'cut');
     const others = other === undefined ? this.#world.sites.filter((site) => site !== a) : [this.#siteOf(other, 'cut')];
-    this.#world.note(a.place, 'is cut off from', others.map(nameOf).join(', '));
+    this.#world.note(a.place, 'is partitioned from', others.map(nameOf).join(', '));
     for (const b of others) {
       this.#world.network.block(a.place, b.place);
       this.#world.network.block(b.place, a.place);
@@ -233,7 +233,7 @@ export class TestCluster {
     this.#assertOpen();
     const site = this.#siteOf(node, 'restart');
     const name = nameOf(site);
-    if (site.life !== null) throw new BadArgumentError(`restart: ${name} runs: crash or stop it first`);
+    if (site.life !== null) throw new BadArgumentError(`restart: ${name} is already running. Crash or stop it first.`);
     this.#world.start(site);
     await this.#wait(() => site.quorate !== null, `the start of ${name}`, options);
     const tested = this.node(name);
@@ -263,8 +263,8 @@ export class TestCluster {
    * next.
    */
   #giveWay(): Promise<void> {
-    const what = 'another simulated cluster was started in this process';
-    this.#waits.reject(new QuorateError('closed', `${what}: there is one at a time, so run such tests one by one`));
+    const what = 'Another simulated cluster was started in this process';
+    this.#waits.reject(new QuorateError('closed', `${what}. Run these tests one at a time.`));
     return this.close().catch(() => undefined);
   }
 
@@ -307,13 +307,13 @@ export class TestCluster {
     this.#assertOpen();
     if (await this.#waits.until(isOver, withinMs)) return;
     const waits = this.#world.sites.flatMap((site) => {
-      const found = site.quorate === null ? ['to be started'] : (site.quorate.status?.waits ?? []);
-      return found.map((wait) => `\n  ${nameOf(site)} waits: ${wait}`);
+      const found = site.quorate === null ? ['The node is not running.'] : (site.quorate.status?.waits ?? []);
+      return found.map((wait) => `\n  ${nameOf(site)}: ${wait}`);
     });
-    const text = `${what}: not within ${withinMs} ms of the cluster's time (seed ${this.seed})${waits.join('')}`;
+    const text = `${what}: timed out after ${withinMs} ms of simulated time (seed ${this.seed})${waits.join('')}`;
     throw new QuorateError(
       'timeout',
-      `${text}\n  What waits for the world outside, as for an answer of a server, belongs into cluster.pauseFor.`,
+      `${text}\n  If the test waits for real I/O, wrap that promise in cluster.pauseFor.`,
     );
   }
 
@@ -322,17 +322,18 @@ export class TestCluster {
     const site = this.#world.sites.find((one) => nameOf(one) === name);
     if (site !== undefined && (node === name || this.nodes[site.place] === node)) return site;
     const names = this.nodes.map((one) => one.name).join(', ');
-    throw new BadArgumentError(`${of}: takes a node of this cluster, ${names}, not ${String(name)}`);
+    throw new BadArgumentError(`${of}: the node must be one of this cluster (${names}), not ${String(name)}`);
   }
 
   #running(node: NodeOrName, of: string): Site {
     const site = this.#siteOf(node, of);
     if (site.quorate !== null) return site;
-    throw new QuorateError('node_down', `${of}: ${nameOf(site)} does not run`);
+    throw new QuorateError('node_down', `${of}: ${nameOf(site)} is not running.`);
   }
 
   #assertOpen(): void {
-    if (this.#closed !== null) throw new QuorateError('closed', 'this cluster was closed: its test is over');
+    if (this.#closed !== null)
+      throw new QuorateError('closed', 'The cluster is closed. Await all of its operations before the test ends.');
   }
 }
 

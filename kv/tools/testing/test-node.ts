@@ -45,7 +45,7 @@ export class TestNode {
   get quorate(): Quorate {
     const { quorate } = this.#site;
     if (quorate !== null) return quorate;
-    throw new QuorateError('node_down', `${this.name} does not run: cluster.restart('${this.name}') starts it again`);
+    throw new QuorateError('node_down', `${this.name} is not running. Start it with cluster.restart('${this.name}').`);
   }
 
   /**
@@ -71,7 +71,8 @@ export class TestNode {
   }
 
   async #run<T>(fn: (self: Self) => T | Promise<T>, options: WithinOptions): Promise<T> {
-    if (typeof fn !== 'function') throw new BadArgumentError(`${this.name}.run: takes a function, not ${typeof fn}`);
+    if (typeof fn !== 'function')
+      throw new BadArgumentError(`${this.name}.run: the argument must be a function, not ${typeof fn}`);
     const { quorate } = this;
     const { life } = this.#site;
     const what = describeFunction(fn);
@@ -84,7 +85,11 @@ export class TestNode {
       });
       process.catch((error: unknown) => {
         const isGone = life?.isOver === true || (quorate.node.isStopping && hasCode(error, 'exited'));
-        reject(isGone ? new QuorateError('node_down', `${this.name} ended while it ran ${what}`) : (error as Error));
+        reject(
+          isGone
+            ? new QuorateError('node_down', `${this.name} stopped while it was running ${what}`)
+            : (error as Error),
+        );
       });
     });
     try {

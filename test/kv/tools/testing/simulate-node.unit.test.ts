@@ -100,7 +100,7 @@ test('an error in a timer fails the test even while a rejection is expected', as
 test('an invalid seed is rejected, and a DOMException is reported with its seed', async () => {
   const fail = (): void => AbortSignal.abort().throwIfAborted();
   await assert.rejects(simulate({ seed: NaN }, fail), { code: 'badarg' });
-  await assert.rejects(simulate({ nodes: 1 }, fail), { name: 'AbortError', message: /This was seed 1/ });
+  await assert.rejects(simulate({ nodes: 1 }, fail), { name: 'AbortError', message: /The test failed with seed 1/ });
 });
 
 test('simulated time advances while a process is always runnable', () =>

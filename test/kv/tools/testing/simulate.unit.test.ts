@@ -196,12 +196,12 @@ describe('errors in a simulation', () => {
       const outside = new Promise<string>((resolve) => setTimeout(resolve, 200, 'an answer'));
       await assert.rejects(
         n1.run(() => outside, { withinMs: 5000 }),
-        { code: 'timeout', message: /not within 5000 ms of the cluster's time[^]*pauseFor/ },
+        { code: 'timeout', message: /timed out after 5000 ms of simulated time[^]*pauseFor/ },
       );
       assert.equal(await n1.run(() => cluster.pauseFor(outside)), 'an answer');
       await assert.rejects(
         cluster.until(() => false, { withinMs: 50 }),
-        { code: 'timeout', message: /until \(\) => false: not within 50 ms/ },
+        { code: 'timeout', message: /until \(\) => false: timed out after 50 ms/ },
       );
     }));
 
@@ -288,7 +288,7 @@ describe('a finished simulation', () => {
     const before = process.getActiveResourcesInfo();
     for (const program of [() => assert.fail('no settings'), () => undefined]) {
       const error = await failureOf(simulate({ program }, () => assert.fail('not as expected')));
-      assert.match(error.message, /^(?:no settings|not as expected)\n\nThis was seed 1/);
+      assert.match(error.message, /^(?:no settings|not as expected)\n\nThe test failed with seed 1/);
     }
     assert.deepEqual(process.getActiveResourcesInfo(), before);
     assert.equal(crashChannel.hasSubscribers, false);
@@ -320,7 +320,7 @@ const BAD: readonly (readonly [options: object, message: RegExp])[] = [
   [{ nodes: 0 }, /nodes must be a whole number from 1 to 64, not 0/],
   [{ seed: 1.5 }, /seed must be a whole number/],
   [{ seeds: 0 }, /seeds must be a whole number/],
-  [{ latencyMs: [5, 1] }, /latencyMs must be the least and the most, as in \[1, 20\]/],
+  [{ latencyMs: [5, 1] }, /latencyMs must be a minimum and a maximum, such as \[1, 20\]/],
   [{ startsAt: 'tomorrow' }, /startsAt must be a date/],
   [{ program: 'app.js' }, /program must be a function/],
   [{ storage: 'tape' }, /storage must be 'memory' or 'disk'/],
