@@ -177,7 +177,7 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
     case 'chosen':
       pushHead(writer, CHOSEN, ballot, key);
       return writeFlag(writer, message.fast);
-    case 'forget':
+    case 'purge':
       return pushHead(writer, FORGET, ballot, key);
   }
 }
@@ -228,7 +228,7 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case CHOSEN:
       return { kind: 'chosen', epoch, key, ballot, fast: readFlag(reader) };
     case FORGET:
-      return { kind: 'forget', epoch, key, ballot, floor: floorAbove(ballot) };
+      return { kind: 'purge', epoch, key, ballot, floor: floorAbove(ballot) };
     default:
       throw malformed('an unknown code of a request');
   }

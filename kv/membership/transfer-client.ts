@@ -151,10 +151,10 @@ class TransferClient {
     const { acceptor } = table;
     const states = pages.map(({ bytes }) => readPage(bytes, end));
     for (const key of keys?.slice(0, end) ?? []) {
-      if (acceptor.keys.delete(key)) storage.record(table, { kind: 'forgotten', key, floor: acceptor.floor });
+      if (acceptor.keys.delete(key)) storage.record(table, { kind: 'purged', key, floor: acceptor.floor });
     }
     const changed = merge(acceptor, this.config, states, keys === null ? keysBetween(acceptor.keys, from, end) : []);
-    storage.record(table, { kind: 'floor', floor: acceptor.floor, clock: acceptor.clock });
+    storage.record(table, { kind: 'lowWater', floor: acceptor.floor, clock: acceptor.clock });
     for (const key of changed) storage.record(table, { kind: 'entry', key, entry: acceptor.keys.peek(key) as Entry });
     this.#noteProgress(Math.max(...states.map(({ entries }) => entries.length)));
     if (storage.pendingBytes > PENDING_BYTES_MAX) await this.synced();

@@ -54,7 +54,7 @@ export interface Acceptor {
 /** A record that a durable member must store: the new entry of a key, or a purge with the raised low-water mark. */
 export type StoredRecord =
   | { readonly kind: 'entry'; readonly key: Key; readonly entry: Entry }
-  | { readonly kind: 'forgotten'; readonly key: Key; readonly floor: Ballot };
+  | { readonly kind: 'purged'; readonly key: Key; readonly floor: Ballot };
 
 export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly message: RegisterReply }
@@ -64,7 +64,7 @@ export type AcceptorEffect =
   /** Tells the learner that this cell is known to be chosen at `acceptedAt`. */
   | { readonly kind: 'learned'; readonly key: Key; readonly acceptedAt: Ballot; readonly cell: Cell }
   /** Tells the learner and the watches that the key was removed from the table. */
-  | { readonly kind: 'forgotten'; readonly key: Key }
+  | { readonly kind: 'purged'; readonly key: Key }
   /** Ask this node's proposer to erase the key if it still has this lifetime, after `eraseDelayMs`. */
   | { readonly kind: 'eraseSoon'; readonly key: Key; readonly life: Ballot };
 
@@ -105,14 +105,14 @@ export function stepAcceptor(acceptor: Acceptor, message: RegisterRequest, effec
     case 'chosen':
       onChosen(acceptor, message, effects);
       break;
-    case 'forget':
+    case 'purge':
       onForget(acceptor, message, effects);
       break;
   }
 }
 
 function refuse(acceptor: Acceptor, message: RegisterRequest, effects: AcceptorEffect[]): void {
-  if (message.kind === 'chosen' || message.kind === 'forget') return;
+  if (message.kind === 'chosen' || message.kind === 'purge') return;
   const { place: from, epoch, clock, config } = acceptor;
   const b = message.ballot;
   if (message.epoch > epoch)
@@ -241,10 +241,10 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   acceptor.floor = maxFloor(acceptor.floor, m.floor);
   acceptor.clock = Math.max(acceptor.clock, m.floor.round);
   acceptor.keys.delete(m.key);
-  const forgotten: AcceptorEffect = { kind: 'forgotten', key: m.key };
+  const forgotten: AcceptorEffect = { kind: 'purged', key: m.key };
   if (!acceptor.isDurable) effects.push(forgotten);
   else {
-    const record: StoredRecord = { kind: 'forgotten', key: m.key, floor: acceptor.floor };
+    const record: StoredRecord = { kind: 'purged', key: m.key, floor: acceptor.floor };
     effects.push({ kind: 'persist', record, then: [forgotten] });
   }
 }

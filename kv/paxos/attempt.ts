@@ -93,7 +93,7 @@ function expectedCount(proposer: Proposer, operation: Operation): number {
 export function answer(proposer: Proposer, operation: Operation, outcome: Outcome, out: ProposerEffects): void {
   const isUnwritten = operation.phase === 'preparing' && operation.kind !== 'collect';
   const isEmpty = outcome.kind === 'ok' && isForgettable(outcome.cell);
-  if (isUnwritten && isEmpty && proposer.limits.forgets) out.push({ kind: 'litter', key: operation.key });
+  if (isUnwritten && isEmpty && proposer.limits.forgets) out.push({ kind: 'garbage', key: operation.key });
   leave(proposer, operation);
   out.push({ kind: 'answer', operation, outcome });
 }
@@ -243,7 +243,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
   // A purge needs all members (6.1). Otherwise a member that missed the tombstone would bring the old value back.
   if (operation.phase === 'collecting' && countBits(operation.accepted) === config.members.length) {
     leave(proposer, operation);
-    out.push({ kind: 'hint', message: { kind: 'forget', epoch: config.epoch, key, ballot: b, floor: floorAbove(b) } });
+    out.push({ kind: 'hint', message: { kind: 'purge', epoch: config.epoch, key, ballot: b, floor: floorAbove(b) } });
   }
 }
 

@@ -151,7 +151,7 @@ export interface Chosen {
 
 /** All members have accepted the tombstone at `ballot`. The receiver drops the key and raises its low-water mark. */
 export interface Forget {
-  readonly kind: 'forget';
+  readonly kind: 'purge';
   readonly epoch: number;
   readonly key: Key;
   readonly ballot: Ballot;

@@ -71,7 +71,7 @@ export type ProposerEffect =
   | { readonly kind: 'backOff'; readonly operation: Operation; readonly leastMs: number; readonly mostMs: number }
   | { readonly kind: 'answer'; readonly operation: Operation; readonly outcome: Outcome }
   /** An operation has left promises on a key without a value. Collect the key later. */
-  | { readonly kind: 'litter'; readonly key: Key }
+  | { readonly kind: 'garbage'; readonly key: Key }
   /** A member has this newer configuration. Adopt it, and then call `stepConfig`. */
   | { readonly kind: 'adopt'; readonly config: Config };
 

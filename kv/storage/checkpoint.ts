@@ -37,7 +37,7 @@ export async function writeCheckpoint(
 function* batchesOf({ info, acceptor }: Table, logBytes: () => number): Generator<Uint8Array> {
   const records = new RecordWriter();
   records.create(info);
-  records.record(info.id, { kind: 'floor', floor: acceptor.floor, clock: acceptor.clock });
+  records.record(info.id, { kind: 'lowWater', floor: acceptor.floor, clock: acceptor.clock });
   let loggedBefore = logBytes();
   for (const cursor = acceptor.keys.snapshot(); cursor.advance();) {
     records.entryAt(info.id, cursor);

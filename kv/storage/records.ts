@@ -31,7 +31,7 @@ const END = 8;
 
 export type TableRecord =
   | StoredRecord
-  | { readonly kind: 'floor'; readonly floor: Ballot; readonly clock: number }
+  | { readonly kind: 'lowWater'; readonly floor: Ballot; readonly clock: number }
   /** The chosen hint, which may be lost. It only spares the member from settling every key after a restart. */
   | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot };
 
@@ -69,11 +69,11 @@ export class RecordWriter {
       case 'entry':
         writer.u8(ENTRY);
         return writeEntry(writer, record.key, record.entry);
-      case 'forgotten':
+      case 'purged':
         writer.u8(FORGOTTEN);
         writeText(writer, record.key);
         return writeBallot(writer, record.floor);
-      case 'floor':
+      case 'lowWater':
         writer.u8(FLOOR);
         writeBallot(writer, record.floor);
         return writeCount(writer, record.clock);
@@ -140,9 +140,9 @@ function readTableRecord(kind: number, reader: FieldReader): TableRecord {
       return { kind: 'entry', key, entry };
     }
     case FORGOTTEN:
-      return { kind: 'forgotten', key: readText(reader), floor: readBallot(reader) };
+      return { kind: 'purged', key: readText(reader), floor: readBallot(reader) };
     case FLOOR:
-      return { kind: 'floor', floor: readBallot(reader), clock: readCount(reader) };
+      return { kind: 'lowWater', floor: readBallot(reader), clock: readCount(reader) };
     case CHOSEN:
       return { kind: 'chosen', key: readText(reader), acceptedAt: readBallot(reader) };
     default:

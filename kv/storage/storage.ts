@@ -110,7 +110,7 @@ export class Storage {
     table.acceptor.floor = floorAfterLoss(Math.max(config.resetEpoch, destroyedEpoch(config, bucket)));
     this.#tables.set(bucket, table);
     this.#journal?.add(table);
-    this.record(table, { kind: 'floor', floor: table.acceptor.floor, clock: 0 });
+    this.record(table, { kind: 'lowWater', floor: table.acceptor.floor, clock: 0 });
     return table;
   }
 
@@ -129,7 +129,7 @@ export class Storage {
   record(table: Table, record: TableRecord): void {
     if (!this.#isOpen) return;
     this.#journal?.record(table, record);
-    if (this.trackers.size === 0 || (record.kind !== 'entry' && record.kind !== 'forgotten')) return;
+    if (this.trackers.size === 0 || (record.kind !== 'entry' && record.kind !== 'purged')) return;
     const { bucket } = table.info;
     for (const changes of this.trackers) {
       const keys = changes.get(bucket) ?? new KeyMap<true>();

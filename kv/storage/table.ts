@@ -50,10 +50,10 @@ export class Table {
       case 'entry':
         acceptor.keys.set(record.key, record.entry);
         return this.#raise(ZERO, record.entry.promised.round);
-      case 'forgotten':
+      case 'purged':
         acceptor.keys.delete(record.key);
         return this.#raise(record.floor, record.floor.round);
-      case 'floor':
+      case 'lowWater':
         return this.#raise(record.floor, record.clock);
       case 'chosen': {
         const entry = acceptor.keys.get(record.key);

@@ -212,7 +212,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     { kind: 'accept', ...about, cell: bound, next: { ...b, round: b.round + 1 } },
     { kind: 'read', ...about },
     { kind: 'chosen', ...about, fast: true },
-    { kind: 'forget', ...about, floor: { ...b, round: b.round + 1, proposer: 0 } },
+    { kind: 'purge', ...about, floor: { ...b, round: b.round + 1, proposer: 0 } },
   ];
   const answer = { from: 0, epoch: b.epoch, ballot: b, clock: b.round };
   const replies: RegisterReply[] = [

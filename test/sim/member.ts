@@ -194,7 +194,7 @@ export class SimulatedMember implements Progress {
         this.#node.eraseSoon(effect.key, effect.life);
         break;
       case 'learned':
-      case 'forgotten':
+      case 'purged':
         this.#judgeAll();
         break;
     }
@@ -205,7 +205,7 @@ export class SimulatedMember implements Progress {
     const { record, then } = effect;
     const entry = record.kind === 'entry' ? { ...record.entry } : null;
     const sync = (): void => {
-      if (record.kind === 'forgotten') {
+      if (record.kind === 'purged') {
         this.#store.entries.delete(record.key);
         this.#store.floor = record.floor;
       } else if (entry !== null) {

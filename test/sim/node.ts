@@ -308,7 +308,7 @@ export class SimulatedNode {
       case 'answer':
         this.#onAnswer(effect.operation, effect.outcome);
         break;
-      case 'litter':
+      case 'garbage':
         this.#collectSoon(effect.key);
         break;
       case 'adopt':

@@ -165,7 +165,7 @@ export class World {
   }
 
   onHint(message: RegisterRequest): void {
-    if (message.kind !== 'forget') return;
+    if (message.kind !== 'purge') return;
     this.count('purged');
     this.invariants.onForget(message.key, message.ballot);
   }

@@ -35,7 +35,7 @@ export class Outbox {
     if (this.#queue.length >= BATCH_REQUESTS_MAX || this.#bytes >= BATCH_BYTES_MAX) this.#flush();
     this.#queue.push({ request, args });
     for (const { length } of args) this.#bytes += length;
-    if (request.kind === 'chosen' || request.kind === 'forget')
+    if (request.kind === 'chosen' || request.kind === 'purge')
       this.#linger ??= this.#env.setTimer(LINGER_MS, this.#flush, true);
     else if (!this.#isFlushDue) {
       this.#isFlushDue = true;
@@ -72,7 +72,7 @@ export function encodeRequest(request: RegisterRequest): readonly string[] {
   const head = [request.kind, request.key, encodeBallot(request.ballot)];
   if (request.kind === 'accept')
     return [...head, encodeBallot(request.next ?? request.ballot), encodeContent(request.cell)];
-  return [...head, request.kind === 'forget' ? encodeBallot(request.floor) : '', ''];
+  return [...head, request.kind === 'purge' ? encodeBallot(request.floor) : '', ''];
 }
 
 export function decodeReply([kind, first = '', floor = '']: readonly string[], head: Answering): RegisterReply | null {

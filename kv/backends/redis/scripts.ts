@@ -104,7 +104,7 @@ function handle.chosen(field, text, ballot)
   return {}
 end
 
-function handle.forget(field, text, ballot, above)
+function handle.purge(field, text, ballot, above)
   local entry = isComplete and parse(text)
   if entry and startsWith(entry.content, '0') and entry.acceptedAt == ballot and entry.promised == ballot then
     observe(above)

@@ -182,7 +182,7 @@ export class AcceptorEngine implements LocalAcceptor {
           this.#shared.learner?.learned(effect.key, effect.cell);
           this.#lifetimes.onKeyChanged(effect.key);
           break;
-        case 'forgotten':
+        case 'purged':
           this.#shared.learner?.forgotten(effect.key);
           this.#lifetimes.onKeyChanged(effect.key);
           break;
@@ -213,5 +213,5 @@ export class AcceptorEngine implements LocalAcceptor {
 
 /** The reply of a member that does not vote, or with place -1 of a node that is not the member that was asked. */
 export function inactiveReply({ kind, epoch, ballot }: RegisterRequest, place: number): RegisterReply | null {
-  return kind === 'chosen' || kind === 'forget' ? null : { kind: 'inactive', from: place, epoch, ballot, clock: 0 };
+  return kind === 'chosen' || kind === 'purge' ? null : { kind: 'inactive', from: place, epoch, ballot, clock: 0 };
 }

@@ -272,7 +272,7 @@ export class ProposerEngine implements LocalProposer {
         return this.#startWaiting();
       case 'backOff':
         return this.#backOff(effect.operation, effect.leastMs, effect.mostMs);
-      case 'litter':
+      case 'garbage':
         return this.#shared.acceptor?.upkeep.collectLater(effect.key);
       case 'adopt':
         // The cluster service gets the configuration from the same node, and sends a new view.
@@ -316,7 +316,7 @@ export class ProposerEngine implements LocalProposer {
 
   /** Everybody may know that it is chosen; nobody waits for it, so it waits for company until the next tick. */
   #hint(message: Chosen | Forget): void {
-    if (message.kind === 'forget') return this.#forgetting.add(message);
+    if (message.kind === 'purge') return this.#forgetting.add(message);
     this.#tellAll(message);
     this.#armTick();
   }

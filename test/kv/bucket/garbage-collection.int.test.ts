@@ -140,7 +140,7 @@ test('purge requests are delayed by at least 100 ms', async () => {
   });
   const add = (r: number): void => {
     const b = { epoch: 1, round: r, proposer: 1 };
-    forgetting.add({ kind: 'forget', epoch: 1, key: 'k', ballot: b, floor: { epoch: 1, round: r + 1, proposer: 0 } });
+    forgetting.add({ kind: 'purge', epoch: 1, key: 'k', ballot: b, floor: { epoch: 1, round: r + 1, proposer: 0 } });
   };
   const start = env.now();
   add(1);

@@ -53,7 +53,7 @@ class Counts {
     for (let i = 0; i < COUNT; i++) await run(i);
     const expected = Object.fromEntries(Object.entries(requests).map(([kind, n]) => [kind, n * COUNT]));
     const replies = Object.entries(expected).reduce(
-      (sum, [kind, n]) => (kind === 'chosen' || kind === 'forget' ? sum : sum + n),
+      (sum, [kind, n]) => (kind === 'chosen' || kind === 'purge' ? sum : sum + n),
       0,
     );
     // An operation completes before the last member has replied.

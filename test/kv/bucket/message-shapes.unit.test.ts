@@ -59,7 +59,7 @@ const requests: RegisterRequest[] = [
   { kind: 'accept', epoch: 3, key: 'guarded', ballot: b, cell: { ...changed, bind, guard }, next: null },
   { kind: 'read', epoch: 3, key: 'r', ballot: b },
   { kind: 'chosen', epoch: 3, key: 'c', ballot: b, fast: true },
-  { kind: 'forget', epoch: 3, key: 'f', ballot: b, floor: { epoch: 3, round: 42, proposer: 0 } },
+  { kind: 'purge', epoch: 3, key: 'f', ballot: b, floor: { epoch: 3, round: 42, proposer: 0 } },
 ];
 
 const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, floorBefore: older };

@@ -127,7 +127,7 @@ describe('an acceptor', () => {
   });
 
   it('purges only the named tombstone, and only if it has promised no higher ballot', () => {
-    const forget: RegisterRequest = { kind: 'forget', epoch: 1, key: 'k', ballot: ballot(4), floor: ballot(5, 0) };
+    const forget: RegisterRequest = { kind: 'purge', epoch: 1, key: 'k', ballot: ballot(4), floor: ballot(5, 0) };
     const live = newAcceptor();
     send(live, accept(ballot(4), cellOf('x', ballot(4))));
     send(live, forget);

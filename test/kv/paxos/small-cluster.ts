@@ -143,7 +143,7 @@ export class SmallCluster {
 
   #send(m: InFlight): void {
     this.inFlight.push(m);
-    if (m.proposer === m.member || m.message.kind === 'chosen' || m.message.kind === 'forget') return;
+    if (m.proposer === m.member || m.message.kind === 'chosen' || m.message.kind === 'purge') return;
     this.messages += 1;
     this.messagesOf[m.proposer] = (this.messagesOf[m.proposer] ?? 0) + 1;
   }

@@ -140,7 +140,7 @@ describe('the retry of a change after a state transfer', () => {
     const erase = createChange(key, () => ({ draft: TOMBSTONE, result: null }));
     cluster.finish(1, erase);
     cluster.start(1, createCollect(key));
-    deliverBut(cluster, ({ message, member }) => message.kind === 'forget' && member === unaware);
+    deliverBut(cluster, ({ message, member }) => message.kind === 'purge' && member === unaware);
   }
 
   it('is not applied again when the members that purged the key have been removed', () => {

@@ -92,7 +92,7 @@ export class StoredMember {
     const [table, floor] = [this.table(bucket), this.#nextBallot()];
     table.acceptor.keys.delete(key);
     Object.assign(table.acceptor, { floor, clock: floor.round });
-    this.storage.record(table, { kind: 'forgotten', key, floor });
+    this.storage.record(table, { kind: 'purged', key, floor });
   }
 
   destroy(bucket: string): void {

@@ -27,7 +27,7 @@ function purge(stage: Stage, name: string, purging: string, clock: number): void
   stage.proposer(name, clock);
   stage.erase(name, purging.charAt(0), all);
   stage.round(name, all);
-  stage.deliver(name, purging, 'forget');
+  stage.deliver(name, purging, 'purge');
 }
 
 function replace(stage: Stage, leaving: string, joining: string): void {

@@ -35,7 +35,7 @@ function appliedAndForgotten(stage: Stage, members: string): void {
   stage.proposer('Y', 8);
   stage.erase('Y', 'A', members);
   stage.round('Y', members);
-  stage.deliver('Y', members, 'forget');
+  stage.deliver('Y', members, 'purge');
   look(stage, 'U', members, 20);
 }
 
@@ -46,7 +46,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     members: 'ABCD',
     steps: (stage) => {
       liveAndDie(stage, 'ABCD');
-      stage.deliver('W', 'ABC', 'forget');
+      stage.deliver('W', 'ABC', 'purge');
       stage.proposer('X', 20);
       stage.put('X');
       stage.deliver('X', 'ABC', 'prepare');
@@ -73,7 +73,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
         stage.round('W', 'ABC');
         stage.retry('W');
       }
-      stage.deliver('W', 'ABC', 'forget');
+      stage.deliver('W', 'ABC', 'purge');
       stage.deliver('X', 'ABC', 'prepare', 0);
       look(stage, 'Z', 'ABC');
     },
@@ -102,7 +102,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     members: 'ABC',
     steps: (stage) => {
       liveAndDie(stage, 'ABC');
-      stage.deliver('W', 'ABC', 'forget');
+      stage.deliver('W', 'ABC', 'purge');
       stage.proposer('X', 20);
       stage.cut('X', 'A');
       stage.put('X', true);
@@ -114,7 +114,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.proposer('U', 40);
       stage.read('U');
       stage.deliver('U', 'AB', 'read');
-      stage.deliver('W', 'AB', 'forget');
+      stage.deliver('W', 'AB', 'purge');
       look(stage, 'Z', 'BC');
     },
   },
@@ -127,7 +127,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.proposer('X', 3);
       stage.put('X');
       stage.deliver('X', 'AB', 'prepare');
-      stage.deliver('W', 'ABC', 'forget');
+      stage.deliver('W', 'ABC', 'purge');
       stage.proposer('Y', 2);
       stage.put('Y');
       stage.deliver('Y', 'ABC', 'prepare');
@@ -169,7 +169,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.read('Z');
       stage.deliver('Z', 'C', 'read');
       stage.deliver('Y', 'C', 'accept');
-      stage.deliver('Y', 'ABC', 'forget');
+      stage.deliver('Y', 'ABC', 'purge');
       stage.deliver('Z', 'A', 'read');
       stage.retry('Z');
       stage.round('Z', 'AB');

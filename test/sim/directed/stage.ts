@@ -153,11 +153,7 @@ export class Stage {
       const { epoch } = acceptor;
       const ballot = { epoch, round, proposer: 1 };
       acceptor.keys.set('other', { ...NOTHING_HELD, promised: ballot, acceptedAt: ballot, cell: EMPTY, seen: null });
-      this.#cores.stepAcceptor(
-        acceptor,
-        { kind: 'forget', epoch, key: 'other', ballot, floor: floorAbove(ballot) },
-        [],
-      );
+      this.#cores.stepAcceptor(acceptor, { kind: 'purge', epoch, key: 'other', ballot, floor: floorAbove(ballot) }, []);
     }
   }
 
@@ -325,7 +321,7 @@ export class Stage {
     for (const effect of out) {
       if (effect.kind === 'send') this.#send(actor, effect.message, effect.to);
       else if (effect.kind === 'hint') {
-        if (effect.message.kind === 'forget') this.#invariants.onForget(KEY, effect.message.ballot);
+        if (effect.message.kind === 'purge') this.#invariants.onForget(KEY, effect.message.ballot);
         this.#send(actor, effect.message, -1);
       } else if (effect.kind === 'backOff') effect.operation.wakeAtMs = this.#nowMs;
       else if (effect.kind === 'answer') this.#answer(effect.operation, effect.outcome);
@@ -356,7 +352,7 @@ export class Stage {
 }
 
 function isHint({ message }: Sent): boolean {
-  return message.kind === 'chosen' || message.kind === 'forget';
+  return message.kind === 'chosen' || message.kind === 'purge';
 }
 
 function valueOf(cell: Cell | null): Value {

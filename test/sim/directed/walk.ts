@@ -66,7 +66,7 @@ class Walk {
     else stage[kind](name);
     if (this.#random.chance(0.4)) {
       stage.round(name, this.#some(0.95));
-      stage.deliver(name, this.#some(0.8), 'forget');
+      stage.deliver(name, this.#some(0.8), 'purge');
     } else {
       stage.deliver(name, this.#some(0.7), 'prepare');
       stage.goOn(name);
@@ -77,7 +77,7 @@ class Walk {
   #deliver(): void {
     const stage = this.#stage;
     const name = this.#random.pick(this.#proposers.slice(-4));
-    const kind = this.#random.pick(['accept', 'accept', 'prepare', 'read', 'chosen', 'forget', 'retry'] as const);
+    const kind = this.#random.pick(['accept', 'accept', 'prepare', 'read', 'chosen', 'purge', 'retry'] as const);
     if (kind !== 'retry') return stage.deliver(name, this.#some(0.7), kind, this.#random.pick([-1, -1, 0]));
     stage.retry(name);
     stage.learns(name);

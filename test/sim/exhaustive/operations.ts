@@ -11,7 +11,7 @@ import type { OperationPlan } from './scenario.ts';
 import type { Answer } from './words.ts';
 
 export function isForget(effect: ProposerEffect): boolean {
-  return effect.kind === 'hint' && effect.message.kind === 'forget';
+  return effect.kind === 'hint' && effect.message.kind === 'purge';
 }
 
 /** Whether the Accept that was just sent carries the operation's own change. */

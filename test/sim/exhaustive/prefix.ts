@@ -72,7 +72,7 @@ function deliver(model: Model, initial: State, slot: number, members: readonly n
   let state = initial;
   for (const request of initial.sent) {
     const { slot: sender, message } = model.words.requests.at(request);
-    const isHint = message.kind === 'forget' || message.kind === 'chosen';
+    const isHint = message.kind === 'purge' || message.kind === 'chosen';
     if (sender !== slot || isHint !== hints) continue;
     for (const m of members) {
       const arrived = model.arrived(state, m, request);

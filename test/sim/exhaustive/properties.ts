@@ -41,7 +41,7 @@ export class Properties {
     let highest = ZERO;
     for (const request of sent) {
       const { message } = this.#words.requests.at(request);
-      if (message.kind === 'forget' && isLower(highest, message.ballot)) highest = message.ballot;
+      if (message.kind === 'purge' && isLower(highest, message.ballot)) highest = message.ballot;
     }
     return highest;
   }

@@ -258,8 +258,8 @@ export class Proposals {
     return { core, cache: this.#keepCache(proposer), sent, answer, marks, erases, violation, inputs };
   }
 
-  #keepsHint(kind: 'chosen' | 'forget'): boolean {
-    return kind === 'forget' || this.#variant.hints === true;
+  #keepsHint(kind: 'chosen' | 'purge'): boolean {
+    return kind === 'purge' || this.#variant.hints === true;
   }
 
   #marksOf(operation: Operation): number[] {

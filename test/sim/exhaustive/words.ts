@@ -80,7 +80,7 @@ export function requestText(m: RegisterRequest): string {
       return m.fast === null ? head : `${head} with ${cellText(m.fast)}`;
     case 'accept':
       return `${head} ${cellText(m.cell)}${m.next === null ? '' : `, next ${ballotText(m.next)}`}`;
-    case 'forget':
+    case 'purge':
       return `${head}, floor ${ballotText(m.floor)}`;
     case 'chosen':
       return `${head}${m.fast ? ' fast' : ''}`;

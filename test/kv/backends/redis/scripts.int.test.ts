@@ -55,7 +55,7 @@ function createRequest(random: Random, epoch: number, known: Ballot[]): Register
     case 8:
       return { ...head, kind: 'chosen', fast: false };
     default:
-      return { ...head, kind: 'forget', floor: floorAbove(ballot) };
+      return { ...head, kind: 'purge', floor: floorAbove(ballot) };
   }
 }
 
