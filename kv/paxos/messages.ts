@@ -1,5 +1,13 @@
 /**
- * The state and the messages of the register protocol. PROTOCOL.md defines the terms.
+ * The state and the messages of the register protocol (PROTOCOL.md).
+ *
+ * - A *ballot* numbers an attempt. A *promise* commits a member to refusing every lower ballot.
+ * - An *acceptance* is a member's vote for a cell at a ballot. It is *fast* if the cell came with the Prepare.
+ * - A *quorum* is more than half of the cluster size. A cell is *chosen* once enough members have accepted it (3.7).
+ * - A *cell* is the content of a key, and a *tombstone* is the cell of a deleted key.
+ * - An *incarnation* is one life of a key, from its creation to its deletion.
+ * - An *epoch* is the number of a configuration.
+ * - The *low-water mark* is the ballot below which a member refuses requests for unknown keys.
  *
  * A reply identifies its sender by epoch and _member index_, which is the position in `Config.members`. Each epoch has
  * one configuration, so this pair names exactly one member.
