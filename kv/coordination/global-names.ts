@@ -1,5 +1,5 @@
 /**
- * `{ global: name }`: a name that one process in the cluster has. The name is a lock that the process holds, so a
+ * `{ global: name }`: a process name that is unique in the cluster. The name is a lock that the process holds, so a
  * process that loses its node's lease exits with `{lock_lost, Name}` before another process can register the name.
  * Lookups are linearizable reads. Without a quorum, lookups and starts reject with `no_quorum`, and casts are dropped.
  */

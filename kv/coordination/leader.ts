@@ -14,20 +14,29 @@ import { lockKey, type QueueEntry } from './service/queue.ts';
 
 const CURRENT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION };
 
+/** The result of `leader.campaign`. The caller is the leader until it resigns or `hold.signal` aborts. */
 export interface Leadership<T = unknown> {
-  /** Its `signal` aborts when the leadership is lost. Its `token` is higher than those of all earlier leaders. */
+  /**
+   * The lock of the leader. Its `signal` aborts when the leadership is lost or the node shuts down. Its `token` is
+   * higher than those of all earlier leaders.
+   */
   readonly hold: Hold;
   /**
-   * Replaces the value that observers see. It waits for a quorum, and rejects with `lock_lost` after the leadership.
+   * Replaces the value that observers see. It waits for a quorum. Rejects with `lock_lost` if the leadership has ended,
+   * and with `invalid_value` if the value cannot be stored.
    */
   proclaim(value: T): Promise<void>;
-  /** Resolves when the next candidate may lead. It never rejects. */
+  /** Ends the leadership, and resolves when the next candidate may lead. It never rejects. */
   resign(): Promise<void>;
+  /** Calls `resign` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
+/** A leader, as `leader.current` and `leader.observe` report it. */
 export interface LeaderInfo<T = unknown> {
+  /** The value that the leader passed to `campaign` or `proclaim`. */
   readonly value: T;
+  /** The name of the leader's node. */
   readonly node: string;
   /** The leader's fencing token. */
   readonly token: number;
@@ -84,8 +93,9 @@ function leadershipOf<T>(hold: LockHold, onResign: () => void): Leadership<T> {
 }
 
 /**
- * The current leader of an election, or null if there is none. The read is linearizable. A leader whose node has failed
- * counts until its lease has expired. Rejects with `no_quorum`, `timeout`, `aborted` and `invalid_value`.
+ * Resolves to the current leader of an election, or to null if there is none. The read is linearizable. A leader whose
+ * node has failed counts until its lease has expired. Rejects with `no_quorum`, `timeout`, `aborted` and
+ * `invalid_value`.
  *
  * ```ts
  * const current = await leader.current<{ url: string }>('scheduler');
@@ -168,7 +178,7 @@ async function* observeHolders<T>(
   }
 }
 
-/** A holder without data is an operator who has taken the leadership away. */
+/** A holder without data is an operator who has removed the leader, so it is reported as no leader. */
 function infoOf<T>(holder: QueueEntry | null): LeaderInfo<T> | null {
   if (holder === null || holder.data === null) return null;
   const value = decodeValue(Buffer.from(holder.data as Uint8Array).toString('latin1')) as T;
@@ -187,6 +197,12 @@ function encodeLeaderValue(operation: string, value: unknown): Uint8Array {
   });
 }
 
+/**
+ * Leader election: at most one candidate in the cluster leads an election at a time. If the leader's node is lost, the
+ * next candidate takes over when that node's lease has expired.
+ *
+ * `campaign`, `proclaim`, `resign` and `observe` have the same names as in the election API of etcd.
+ */
 export const leader: {
   readonly campaign: typeof campaign;
   readonly current: typeof current;

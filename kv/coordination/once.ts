@@ -125,7 +125,10 @@ function readResult(at: Scheduler, key: RegisterKey, signal: AbortSignal): Promi
   return retryUntilAvailable(at, signal, () => registersAt(at).read(key));
 }
 
-/** A former holder of the lock may still be writing its result. The first write wins, and every caller returns it. */
+/**
+ * Stores the result unless there is one. A former holder of the lock may still be writing its own result, so the first
+ * write wins and every caller returns it.
+ */
 async function storeResult<T>(
   at: Scheduler,
   key: RegisterKey,

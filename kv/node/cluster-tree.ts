@@ -52,7 +52,7 @@ export type StoreOptions = LockSettings & (VoterOptions | { readonly external: E
 
 export type TreeOptions = StoreOptions & { readonly buckets: readonly BucketSpec[] };
 
-/** The lock server runs on every node that runs its bucket. */
+/** Returns whether the node runs a lock server, which is the case if it runs the bucket `LOCK_BUCKET`. */
 export function hasLocks({ buckets }: TreeOptions): boolean {
   return buckets.some(({ bucket }) => bucket === LOCK_BUCKET);
 }
@@ -97,7 +97,7 @@ async function abandonStart(self: Self, root: Pid): Promise<void> {
 export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions): Promise<void> {
   self.trapExit(true);
   markInternal(self);
-  for (const { bucket } of tree.buckets) reserveNames(bucket); // on this thread too
+  for (const { bucket } of tree.buckets) reserveNames(bucket); // Reserves the names on the system thread too.
   let supervisor: Pid;
   try {
     supervisor = await startTree(self, starter, tree);
@@ -175,7 +175,7 @@ function startTree(self: Self, starter: Pid, tree: TreeOptions): Promise<Pid> {
   return Supervisor.startLink(init, { self });
 }
 
-/** A `StartError` only says that a child has failed to start. Its cause says why. */
+/** Returns the error for a failed start. A `StartError` only names the child that failed, so its cause is used. */
 function whyFailed(error: unknown): PlainError {
   const why = error instanceof StartError ? (error.cause ?? error) : error;
   const { code, message, details = {} } = why as Partial<PlainError>;

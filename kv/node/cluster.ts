@@ -1,4 +1,4 @@
-/** The cluster service of a node: its size, what it waits for, and when it has a quorum. */
+/** The public API of a node's cluster service: status, events and membership changes. */
 import type { EventEmitter } from 'eventemitter3';
 import { isTagged, type Pid, type Self } from '../../runtime/index.ts';
 import {
@@ -31,13 +31,18 @@ import { healthReason } from './log-messages.ts';
 /** How long a supervisor waits for the handover of the vote. */
 const SHUTDOWN_MS = 60_000;
 
+/** The events of `Quorate.on`, with the arguments of their listeners. */
 export interface ClusterEvents {
-  /** The quorum or the number of connected members changed. It may be there before you listen: read `status` too. */
+  /**
+   * The quorum or the number of connected members has changed. The first event may precede your listener, so also read
+   * `Quorate.status`.
+   */
   quorum: [status: ClusterStatus];
+  /** The cluster status of this node has been updated. */
   status: [status: ClusterStatus];
   /** The bucket may have lost keys, by a force reset or because all members of a memory cluster have restarted. */
   dataLost: [bucket: string];
-  /** The lines of the store, as a `logger` function receives them. */
+  /** A log line of the node, with the arguments that a `logger` function receives. */
   log: LogLine;
 }
 
@@ -48,7 +53,10 @@ export const CLUSTER_EVENTS: Record<keyof ClusterEvents, true> = {
   log: true,
 };
 
-/** Follows the cluster's process of this node for as long as `self` lives, and emits what it says. */
+/**
+ * Subscribes to this node's cluster service and emits its updates until `self` exits. It survives restarts of the
+ * service.
+ */
 export async function followCluster(self: Self, events: EventEmitter<ClusterEvents>): Promise<never> {
   markInternal(self);
   let last: ClusterStatus | null = null;
@@ -73,7 +81,7 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
       const message = await self.receive();
       if (isTagged(message, GEN_CAST, 2)) onNews(message[1] as ClusterNews);
       else if (isTagged(message, DOWN, 5)) {
-        // as with its thread: this node is in no quorum until the next one says so
+        // After a crash of the service, the node has no quorum until the restarted service reports one.
         const waits = [healthReason({ code: 'store_down' }).message];
         if (!isCleanExit(message[4])) onStatus({ ...(last ?? status), hasQuorum: false, connected: 1, waits });
         break;
@@ -83,7 +91,7 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
   }
 }
 
-/** Null when it has ended, or is too busy to answer: then it is asked again. */
+/** Subscribes `self` to the service. Resolves to null if the service has exited or does not answer in time. */
 async function watchCluster(self: Self, server: Pid): Promise<ClusterStatus | null> {
   try {
     return await ClusterServer.call(server, { kind: 'watchCluster', pid: self.pid }, { self });
@@ -111,9 +119,17 @@ function checkResize(clusterSize: number): void {
   throw invalidArgument('resizeCluster', 'size', `a whole number from 1 to ${VOTERS_MAX}`, clusterSize);
 }
 
+/**
+ * Inspects and changes the membership of the cluster, through the cluster service of this node.
+ *
+ * A voter stores the data and takes part in quorums. In Postgres and Redis mode there are no voters, so
+ * `resizeCluster`, `replaceMember` and `forceReset` reject there. `clusterSize`, `resizeCluster` and `childSpec`
+ * follow the Elixir library PaxosKV.
+ */
 export const Cluster: {
   /**
-   * The agreed number of voters, whether or not they are connected.
+   * Resolves to the agreed number of voters, whether or not they are connected. It is 0 in Postgres and Redis mode.
+   * Rejects with `no_cluster`.
    *
    * ```ts
    * const size = await Cluster.clusterSize();
@@ -179,7 +195,8 @@ export const Cluster: {
    */
   removeRedisServer(url: string, options?: { readonly timeoutMs?: number }): Promise<string[]>;
   /**
-   * The cluster as this node sees it, including what it is waiting for. Rejects with `no_cluster`.
+   * Resolves to the cluster as this node sees it, including what the node is waiting for. It needs no quorum. Rejects
+   * with `no_cluster`.
    *
    * ```ts
    * const { hasQuorum, waits } = await Cluster.status();
@@ -187,10 +204,10 @@ export const Cluster: {
    */
   status(): Promise<ClusterStatus>;
   /**
-   * The cluster service as a child of a supervisor, for a node that was not started with `startQuorate`. There is one
-   * per node, and it also serves locks and singletons.
+   * Returns a child spec for the cluster service, for a node that was not started with `startQuorate`. A node runs one
+   * cluster service, which also provides locks and singletons.
    *
-   * It keeps the buckets on disk unless `dataDir` is null, and logs to the node's `logger`. When its
+   * The service stores the buckets on disk unless `dataDir` is null, and logs to the node's `logger`. When its
    * supervisor stops it, it hands its vote to a non-voting node if there is one, and unlocks the data directory.
    *
    * ```ts

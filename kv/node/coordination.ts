@@ -31,7 +31,7 @@ export function readLeaseMs(operation: string, leaseMs: number = LEASE_MS_DEFAUL
   throw invalidArgument(operation, 'leaseMs', `a whole number of milliseconds from ${LEASE_MS_MIN}`, leaseMs);
 }
 
-/** A child for the system thread. It must come after the bucket `LOCK_BUCKET`. */
+/** The child spec of the lock server. It must run on the system thread, and start after the bucket `LOCK_BUCKET`. */
 export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings): ChildSpec {
   const start = (self: Self): Promise<Pid> => {
     const at = innerOf(self).scheduler;
@@ -50,7 +50,10 @@ export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings
   return { id: LOCK_SERVER.name, start };
 }
 
-/** Starts what must run on the application's thread, unless it is running. It ends with the node. */
+/**
+ * Starts the actor hosts and the names server on the application's thread, unless they are running. They end with the
+ * node.
+ */
 export async function startNames(at: Scheduler): Promise<void> {
   hostDefinedActors(at);
   if (at.whereis(NAMES_SERVER) !== undefined) return;

@@ -11,24 +11,30 @@ import { markInternal, runApart } from '../common/processes.ts';
 import type { Log } from './log-messages.ts';
 
 /**
- * `dns:NAME[:PORT]` finds a node at each address of the name, and `srv:NAME` at each target of the SRV record. A
- * function returns `host:port` addresses or node names. The answer includes this node, and is requested every 2 s.
+ * A way to find the peers of a node at run time. The lookup is repeated every 2 s, and its result includes this node.
+ *
+ * - `dns:NAME[:PORT]` finds a node at each address of the name.
+ * - `srv:NAME` finds a node at each target of the SRV record.
+ * - A function returns `host:port` addresses or node names.
  */
 export type Discovery = `dns:${string}` | `srv:${string}` | (() => readonly string[] | Promise<readonly string[]>);
 
 export interface Resolvers {
   addressesOf(host: string): Promise<readonly string[]>;
   targetsOf(service: string): Promise<readonly { readonly name: string; readonly port: number }[]>;
-  /** Empty if there are none. It ignores /etc/hosts, which may map the name of this machine to a loopback address. */
+  /**
+   * Resolves to the addresses of an SRV target, which may be none. It ignores /etc/hosts, which may map the name of
+   * this machine to a loopback address.
+   */
   addressesOfTarget(target: string): Promise<readonly string[]>;
 }
 
 export type Finder = () => Promise<readonly string[]>;
 
 const LOOKUP = /^(?:dns:([\w.-]+)(?::([1-9]\d{0,4}))?|srv:([\w.-]+))$/;
-/** Shorter than the wait before a bootstrap, so that an existing cluster finds new nodes in time. */
+/** This interval is shorter than the wait before a bootstrap, so that an existing cluster finds new nodes in time. */
 const AGAIN_MS = 2000;
-/** Longer than a resolver takes to go through servers that are down. */
+/** This timeout is longer than a resolver needs to skip DNS servers that are down. */
 const ANSWER_MS = 60_000;
 
 const systemResolvers: Resolvers = {
@@ -48,14 +54,17 @@ export function portOfLookup(peers: readonly string[] | Discovery | undefined): 
   return port === undefined ? undefined : Number(port);
 }
 
-/** With both address families, each node would be found twice. */
+/** Returns only the IPv4 addresses if there are any. With both address families, each node would be found twice. */
 export function preferIPv4(addresses: readonly string[]): readonly string[] {
   return addresses.some((address) => isIPv4(address)) ? addresses.filter((address) => isIPv4(address)) : addresses;
 }
 
 /**
- * The nodes in DNS are named in the same way as this node: by address or by host name, and by port or with the same
- * text before the `@`. `own.name` is undefined while the node works out its name. @throws `badarg`
+ * Returns the function that looks up the node names of the peers. Their names get the same form as the name of this
+ * node: by address or by host name, and by port or with the same text before the `@`. `own.name` is undefined while the
+ * node is determining its name.
+ *
+ * @throws `badarg`
  */
 export function finderOf(
   given: Discovery,
@@ -82,7 +91,10 @@ export function finderOf(
   };
 }
 
-/** Tells the cluster's process of this node whom to look for. Only the first of consecutive failures is logged. */
+/**
+ * Looks up the peers periodically, and sends the result to the cluster service. Only the first of consecutive failures
+ * is logged.
+ */
 export async function keepLooking(self: Self, env: Env, find: Finder, log: Log): Promise<void> {
   markInternal(self);
   let names: readonly string[] = [];
@@ -94,7 +106,7 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
   };
   const tellAndPause = (by: Self): Promise<void> => {
     const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of peers finds no other node' : null;
-    // each time: that process may be a new one
+    // An unchanged result is sent too, because the cluster service may have restarted.
     castTo(by, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
     return pause(env, AGAIN_MS, by.signal);
   };

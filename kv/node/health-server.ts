@@ -1,13 +1,14 @@
-/** Answers the probes of an orchestrator and the scrapes of Prometheus over HTTP. */
+/** The HTTP server for the health probes of an orchestrator and the scrapes of Prometheus. */
 import type { Server, ServerResponse } from 'node:http';
 import { listenAfterFormer, realEnv } from '../../runtime/internal.ts';
 import { createBoundedServer, listenHttp } from '../common/http.ts';
 import type { Health } from './health.ts';
 
+/** The address of the HTTP server for health probes and metrics. */
 export interface HealthListen {
-  /** Of this node alone, also among the workers of `node:cluster`. */
+  /** The TCP port. Each node needs its own, because the workers of `node:cluster` do not share it. */
   readonly port: number;
-  /** Default: all addresses of the machine, since probes come from outside. */
+  /** The address to listen on. Default: all addresses of the machine, because probes come from outside. */
   readonly host?: string;
 }
 
@@ -16,19 +17,19 @@ export interface Probed {
   metricsText(): Promise<string>;
 }
 
-/** For so long a measurement is the answer to all who ask. */
+/** All scrapes within this time share one measurement. */
 const FRESH_MS = 1000;
 
 /**
- * `GET /live`, `/started`, `/ready`: 200 or 503, with what is waited for; `GET /metrics`. Rejects with `port_in_use`,
- * `system_limit` or `badarg`.
+ * Serves `/live`, `/started`, `/ready` and `/metrics`. A probe answers 200 or 503, with the `Health` as JSON. Rejects
+ * with `port_in_use`, `system_limit` or `badarg`.
  */
 export async function serveHealth({ port, host }: HealthListen, probed: Probed): Promise<Server> {
   const measured = sharedBriefly(() => probed.metricsText());
   const server = await createBoundedServer(
     ({ url = '' }, response) => void answer(response, url.split('?')[0] ?? '', probed, measured),
   );
-  // this is the first that a program asks for, and its former life may still have it
+  // This is the first port that the node opens. After a restart, the previous OS process may still be using it.
   await listenAfterFormer(realEnv, () => listenHttp(server, 'health', { port, host }));
   return server;
 }

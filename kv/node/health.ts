@@ -8,6 +8,7 @@ import { proposerName } from '../common/bucket-names.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
 
+/** The result of `Quorate.health()`, and the body of the responses to `/live`, `/started` and `/ready`. */
 export interface Health {
   /** False if the store has exited, or its thread has been unresponsive for 30 s. The node should be restarted then. */
   readonly live: boolean;
@@ -15,11 +16,11 @@ export interface Health {
   readonly started: boolean;
   /**
    * Requests can be sent to this node: a quorum answers, and the node is not catching up. It first becomes true only
-   * when no vote is changing hands, so that the next node can be deployed. It stays true for the first three seconds
-   * of a state transfer.
+   * when no membership change is in progress, so that the next node can be deployed. It stays true for the first three
+   * seconds of a state transfer.
    */
   readonly ready: boolean;
-  /** What the node is waiting for, as `{ code, message, ...fields }`. It is empty when all is well. */
+  /** What the node is waiting for, as `{ code, message, ...fields }`. It is empty when the node is healthy. */
   readonly waits: readonly HealthReason[];
 }
 
@@ -30,10 +31,10 @@ export const STARTING: Health = {
   waits: [healthReason({ code: 'node_starting' })],
 };
 
-/** A vote changes hands within this time. Requests wait for it, so the nodes stay in the load balancer. */
+/** The handover of a vote takes less time than this. Requests wait for it, so the nodes stay in the load balancer. */
 const PASSING_MS = 3000;
 
-/** Until when a node counts as serving, given the previous result. Infinity means that it is serving now. */
+/** Returns the time until which the node counts as serving, given the previous result. Infinity means no limit. */
 export function servingUntil(
   status: ClusterStatus,
   specs: readonly BucketSpec[],

@@ -1,5 +1,6 @@
 /**
- * Describes this run of the node in its lease, and proves that the runs of other nodes have ended (PROTOCOL.md, 10.4).
+ * Describes this incarnation of the node in its lease, and proves that the incarnations of other nodes have ended
+ * (PROTOCOL.md, 10.4).
  */
 import { readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -27,9 +28,9 @@ const isDescription = object({
 });
 
 /**
- * `leavesChildren`: work under the node's locks can outlive its OS process, so the end of that process proves nothing.
- * `isNeighbor` must confirm that a node with a loopback name is on this machine, because two machines can describe
- * their process tables alike. That is always so in a cluster whose nodes must be connected.
+ * With `leavesChildren`, work under the node's locks can outlive its OS process, so the end of that process proves
+ * nothing. `isNeighbor` must confirm that a node with a loopback name is on this machine, because two machines can
+ * describe their process tables alike. The default suits a cluster whose nodes must all be connected.
  */
 export function incarnationAt(
   at: Scheduler,
@@ -61,7 +62,7 @@ export function incarnationAt(
   return { describe, hasEnded };
 }
 
-/** Containers may share a loopback interface without sharing process ids. */
+/** Includes the pid namespace, because containers may share a loopback interface without sharing process ids. */
 function describeProcessTable(): string | null {
   try {
     return process.platform === 'linux' ? `${hostname()} ${readlinkSync('/proc/self/ns/pid')}` : hostname();

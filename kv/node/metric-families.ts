@@ -1,4 +1,4 @@
-/** The figures of a node under the names that others know them by: Prometheus, and OpenTelemetry (otel/). */
+/** Converts the metrics of a node to metric families, for Prometheus and OpenTelemetry. */
 import type { ThreadStats } from '../../runtime/index.ts';
 import { plainText } from '../../runtime/internal.ts';
 import { DURATIONS_MS } from '../bucket/proposer/operation-counts.ts';
@@ -10,7 +10,7 @@ type Labels = Readonly<Record<string, string | number>>;
 interface Sample {
   readonly value: number;
   readonly labels: Labels;
-  /** What a histogram adds to its name. */
+  /** The suffix of a histogram sample's name, such as `_bucket`. It is empty for other types. */
   readonly suffix: string;
 }
 
@@ -33,12 +33,12 @@ export class Family {
   }
 }
 
-/** All metrics, those without a sample too. */
+/** Returns all metric families, including those that have no samples. */
 export function familiesOf({ cluster, threads, peers, buckets }: Metrics): readonly Family[] {
   return [...clusterFamilies(cluster), ...bucketFamilies(buckets), ...threadFamilies(threads), ...peerFamilies(peers)];
 }
 
-/** In the exposition format of Prometheus. */
+/** Renders the metrics in the Prometheus text format. */
 export function metricsText(metrics: Metrics): string {
   let text = '';
   for (const { name, type, help, samples } of familiesOf(metrics)) {
@@ -52,7 +52,7 @@ export function metricsText(metrics: Metrics): string {
   return text;
 }
 
-/** The format has no other escapes than these. */
+/** Escapes a label value. The format has no escapes for most control characters, so `plainText` replaces them. */
 function labelText(text: string): string {
   return plainText(text, Infinity).replace(/["\\]/g, '\\$&');
 }

@@ -1,4 +1,4 @@
-/** Figures of a node, as plain data. Nothing is counted for them while nobody asks. */
+/** Collects the metrics of a node on demand, as plain data. */
 import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
 import { innerOf, nameAtom, pidThread, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
@@ -8,32 +8,39 @@ import type { ClusterStatus } from '../membership/status.ts';
 import { proposerName } from '../common/bucket-names.ts';
 import { UNREADY_MS } from './store-keeper.ts';
 
+/** The metrics of one bucket on this node. */
 export interface BucketMetrics extends ProposerMetrics {
   readonly bucket: string;
 }
 
-/** Of a node that is connected. */
+/** The metrics of the connection to another node. */
 export interface PeerMetrics {
   readonly node: string;
-  /** What waits to be sent to it. */
+  /** The number of bytes that are waiting to be sent to the node. */
   readonly queuedBytes: number;
-  /** How long it took to answer just now; null: longer than a second. */
+  /** The round-trip time of a ping during this measurement. Null if there was no reply within one second. */
   readonly roundTripMs: number | null;
 }
 
+/** The result of `Quorate.metrics()`. */
 export interface Metrics {
   /**
-   * Null until the cluster's part of this node has said how it is. No quorum while that is stopped or stuck.
+   * The cluster status, or null until the cluster service has first reported it. `hasQuorum` is false while the store
+   * is down or unresponsive.
    */
   readonly cluster: ClusterStatus | null;
-  /** One that stands still is missing, and tells of its delay afterwards. */
+  /** One entry per thread. A blocked thread is left out, and reports its event loop delay after it has recovered. */
   readonly threads: readonly ThreadStats[];
+  /** One entry per connected node. */
   readonly peers: readonly PeerMetrics[];
-  /** Of what is running: a bucket that does not answer is missing. */
+  /** One entry per bucket that runs on this node. A bucket that does not answer is left out. */
   readonly buckets: readonly BucketMetrics[];
 }
 
-/** Each is told the longest delays since he asked last, whoever has asked meanwhile. */
+/**
+ * A consumer of metrics. Each gets the longest event loop delay since its own previous reading, regardless of the
+ * other.
+ */
 export type Reader = 'scraper' | 'page';
 
 export class Meter {
@@ -80,7 +87,7 @@ export class Meter {
 const PING_MS = 1000;
 const IS_AUTH = nameAtom('is_auth');
 
-/** Asks what every node answers, also one of Erlang. */
+/** Measures the round trip with the request of `net_adm:ping`, which Erlang nodes answer too. */
 async function peerMetrics(self: Self, node: string, queuedBytes: number): Promise<PeerMetrics> {
   const { env } = innerOf(self).scheduler;
   const sinceMs = env.now();

@@ -22,11 +22,15 @@ import { nodeError } from './error-messages.ts';
 import type { HealthListen } from './health-server.ts';
 import type { BucketsByStorage } from './log-messages.ts';
 
+/** A bucket with its options, as an entry of `QuorateOptions.buckets`. */
 export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
 /**
- * `peers`, `postgres` and `redis` each select a deployment mode. Without them the node runs in local mode. An option
- * that is not given can come from a `QUORATE_*` environment variable; docs/reference/options.md lists them.
+ * The options of `startQuorate`.
+ *
+ * `peers`, `postgres` and `redis` each select a deployment mode. Without them the node runs in local mode. Some options
+ * can also come from a `QUORATE_*` environment variable; docs/reference/options.md lists them. An option in
+ * code takes precedence.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptions {
   /**
@@ -38,7 +42,10 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptio
   readonly postgres?: string;
   /** Selects Redis mode: the URLs of three or more independent Redis or Valkey servers. */
   readonly redis?: readonly string[];
-  /** Keeps applications apart that share a Postgres database or Redis servers. Default: `'default'`. */
+  /**
+   * Separates applications that share a Postgres database or Redis servers. It consists of up to 100 letters, digits
+   * and the characters `_.:-`. Default: `'default'`.
+   */
   readonly namespace?: string;
   /**
    * Selects Paxos mode, which also needs `cookie`. It is the list of initial members, the same on all nodes, or a
@@ -54,16 +61,19 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptio
    */
   readonly locks?: boolean;
   /**
-   * Answers probes and scrapes over HTTP on this port: `/live`, `/started`, `/ready` and `/metrics`. It listens before
-   * the node starts. Default: not at all.
+   * Starts an HTTP server for `/live`, `/started`, `/ready` and `/metrics`. The server listens before the node starts.
+   * Default: no server.
    */
   readonly health?: HealthListen;
   /**
-   * Whether SIGTERM and SIGINT stop the node in order before they end the program. Default true; it only does so while
-   * nobody else listens to them.
+   * Whether SIGTERM and SIGINT shut the node down gracefully before they end the application. It has no effect while
+   * the application has its own listener for the signal, which must then call `stop`. Default: true.
    */
   readonly stopOnSignals?: boolean;
-  /** Where log lines and crash reports go: a function, or a logger as pino's; default stderr. False: nowhere. */
+  /**
+   * Receives log lines and crash reports. It is a function, or a logger object such as pino's. With false, nothing is
+   * logged. Default: lines are written to stderr.
+   */
   readonly logger?: Logger | false;
   /**
    * Where the node keeps its keys and locks. `'disk'`, the default, syncs each write below `dataDir`, so the data

@@ -1,13 +1,12 @@
 /**
- * A node of a cluster in one call: `startQuorate()` starts the node, its part in the cluster and the
- * default bucket, in one supervision tree on the node's system thread.
+ * `startQuorate`, which starts a node together with its cluster service, buckets and lock server. They form one
+ * supervision tree on the node's system thread (cluster-tree.ts). modes/ turns the options into a deployment.
  *
- * ```ts
- * const quorate = await startQuorate();
- * await quorate.ready();
- * await PaxosKV.put('apple', 1); // { ok: true, value: 1 }
- * await quorate.stop();
- * ```
+ * Invariants:
+ *
+ * - A start that fails stops everything that it has started.
+ * - A graceful shutdown releases the locks, hands over the vote and unlocks the data directory, in that order.
+ * - Liveness never depends on the quorum (health.ts).
  */
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
@@ -66,17 +65,27 @@ import { StoreKeeper } from './store-keeper.ts';
 
 const PORT_ATTEMPTS = 3;
 
+/**
+ * A running node, as `startQuorate` returns it. Functions such as `kv.set`, `withLock` and `cron` find the node by
+ * themselves, so you need this object only to wait for the node, monitor it and stop it.
+ */
 export interface Quorate {
+  /** The underlying node of the actor runtime. */
   readonly node: LocalNode;
-  /** The cluster as this node currently sees it. */
+  /** The cluster as this node currently sees it. Null until the cluster service has first reported. */
   readonly status: ClusterStatus | null;
-  /** @throws `badarg` for an unknown event */
+  /**
+   * Adds a listener for one of the `ClusterEvents`.
+   *
+   * @throws `badarg` for an unknown event
+   */
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
+  /** Removes a listener that was added with `on`. */
   off<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this;
   /**
-   * Resolves when each of this node's buckets answers, `{ global }` names work, and no vote is changing hands. If a
-   * vote is available for this node, the node has taken it by then. The next node of a rolling restart may be stopped
-   * afterwards, unless a member is missing or its disk has failed (see `status`).
+   * Resolves when each of this node's buckets answers, `{ global }` names work, and no membership change is in
+   * progress. If a vote is available for this node, the node has taken it by then. The next node of a rolling restart
+   * may be stopped afterwards, unless a member is missing or its disk has failed (see `status`).
    *
    * Rejects with `timeout`, which says what the node is waiting for, `aborted`, `stopped` and `invalid_value`. Without
    * `timeoutMs` it waits indefinitely.
@@ -84,14 +93,19 @@ export interface Quorate {
   ready(options?: WaitOptions): Promise<Ready>;
   /**
    * Resolves when a quorum of members is connected. The store may not answer yet, so wait for `ready` to use it.
-   * Rejects with `timeout`, which says what the node is waiting for, and `stopped`.
+   *
+   * Rejects with `timeout`, which says what the node is waiting for, `stopped` and `badarg`. Without `timeoutMs` it
+   * waits indefinitely.
    */
   waitForQuorum(options?: { readonly timeoutMs?: number }): Promise<ClusterStatus>;
-  /** For an orchestrator's probes: whether the application should be restarted, and whether it can take requests. */
+  /**
+   * Returns the state for an orchestrator's probes: whether the application should be restarted, and whether it can
+   * take requests. It does no I/O.
+   */
   health(): Health;
-  /** The counts, durations and sizes of the store and of each thread. */
+  /** Measures this node's cluster status, buckets, threads and connections. It needs no quorum. */
   metrics(): Promise<Metrics>;
-  /** The metrics in the Prometheus text format. */
+  /** Resolves to the metrics in the Prometheus text format. */
   metricsText(): Promise<string>;
   /**
    * Serves a live, read-only dashboard of the whole cluster until the node stops. By default it is reachable only from
@@ -105,25 +119,36 @@ export interface Quorate {
    */
   observe(options?: ObserveOptions): Promise<ObserverPage>;
   /**
-   * Shuts down gracefully: hands off actors, stops the node and unlocks the data directory. An uncaught error during
-   * the shutdown is thrown afterwards.
+   * Shuts down gracefully: hands off actors, stops the node and unlocks the data directory. Functions that hold locks
+   * get 5 s to finish, and singletons and actors get 20 s. Further calls wait for the same shutdown.
+   *
+   * An uncaught error during the shutdown is thrown afterwards.
    */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a node of the cluster. Without options, the processes of the application on this machine coordinate through
- * the directory `.quorate` (docs/operations/one-machine.md). A second call with the same options returns
- * the running node, so modules
- * that are evaluated again (Next.js in development) keep their node.
- *
- * Rejects with `badarg`, the errors of `LocalNode.start` (`name_taken`, `port_in_use`, ...), `state_in_use`,
- * `state_damaged`, `state_foreign`, `state_unusable` and `timeout`.
+ * Starts a node, which makes `kv`, `withLock`, `cron`, `actors` and the rest of the API available in this OS process.
+ * It resolves when the node is running, which may be before there is a quorum. Await `ready()` for that.
  *
  * ```ts
  * const quorate = await startQuorate();
  * await quorate.ready();
+ * await kv.set('apples', 3);
+ * await quorate.stop();
  * ```
+ *
+ * Without options, the instances of the application on this machine coordinate through the directory `.quorate`
+ * (docs/operations/one-machine.md). For several machines, pass `postgres`, `redis` or `peers`. A second call with the
+ * same options returns the running node, so modules that are evaluated again (Next.js in development) keep their node.
+ *
+ * Rejects with:
+ *
+ * - `badarg` for an invalid option or environment variable.
+ * - `name_taken`, `port_in_use` and the other errors of `LocalNode.start`.
+ * - `state_in_use`, `state_damaged`, `state_foreign` or `state_unusable` if the data directory cannot be used.
+ * - `backend_unavailable` if Postgres or Redis cannot be used within 10 s.
+ * - `timeout` if the start makes no progress for 60 s.
  */
 export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate> {
   assertOptions(given, 'startQuorate');
@@ -319,7 +344,7 @@ class RunningQuorate implements Quorate {
     return this.#store.trouble === null && isAnswered && this.#explainBuckets().length === 0;
   }
 
-  /** The reasons that the cluster status does not contain. */
+  /** Returns the health reasons for restarting buckets, which the cluster status does not contain. */
   #explainBuckets(): HealthReason[] {
     return this.#trouble === null ? explainRestarting(this.node, this.#tree.buckets) : [];
   }

@@ -9,16 +9,17 @@ import { waitForBucket } from '../bucket/operations/wait-for-bucket.ts';
 import { Cluster } from './cluster.ts';
 import { nodeStoreError } from './error-messages.ts';
 
-/** The least timeout for a bucket that has answered before. Otherwise the error would name it instead of the cause. */
+/** The minimum timeout for a bucket that has answered before. Without it, the error would blame that bucket. */
 const PROBE_MS = 250;
 const PASSING = ['timeout', 'no_cluster', 'stopped'];
 
+/** The result of `Quorate.ready()`. */
 export interface Ready {
-  /** A non-voting node serves requests like any other node. */
+  /** Whether this node is a voter. A non-voting node serves requests like any other node. */
   readonly role: 'voter' | 'non-voter';
 }
 
-/** Called in a process of the node; `buckets` are those that it runs. Rejects as `waitForBucket`. */
+/** Implements `Quorate.ready` in a process of the node that runs `buckets`. Rejects as `waitForBucket` does. */
 export async function whenReady(self: Self, buckets: readonly string[], options: WaitOptions): Promise<Ready> {
   // Without `implicitSelf`, the application's first node would be asked instead of this one.
   if (findScheduler() !== innerOf(self).scheduler) return runAs(self, () => whenReady(self, buckets, options));

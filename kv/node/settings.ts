@@ -1,6 +1,6 @@
 /**
- * Options of `startQuorate` from the environment, for the same program on many machines. What is given in code wins,
- * and an empty variable counts as not set. Each variable can be had from a file instead, as secrets are mounted into
+ * Reads the options of `startQuorate` from environment variables. An option in code takes precedence, and an empty
+ * variable counts as unset. Each variable can also be read from a file, which suits secrets that are mounted into
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
@@ -12,7 +12,7 @@ import type { NodeLogEvent } from './log-messages.ts';
 
 type Settings = Partial<QuorateOptions>;
 
-/** By variable, without `QUORATE_`: what it sets. */
+/** The parser of each variable, by its name without the prefix `QUORATE_`. */
 const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Settings>> = {
   LOCAL: (text, variable) => ({ local: flagOf(text, variable) }),
   POSTGRES: (postgres) => ({ postgres }),
@@ -29,7 +29,10 @@ const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Set
 };
 const TLS = ['CERT', 'KEY', 'CA'] as const;
 const KNOWN: readonly string[] = [...Object.keys(VARIABLES), ...TLS.map((name) => `TLS_${name}`)];
-/** Set by the command `quorate lock`, and by Kubernetes for a service that is called so. */
+/**
+ * Variables that are not options. `quorate lock` sets the token, and Kubernetes sets the others for a service named
+ * `quorate`.
+ */
 const SET_BY_OTHERS = /^QUORATE_LOCK_TOKEN$|_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_|$)/;
 
 const MODES = ['local', 'peers', 'postgres', 'redis'] as const;
@@ -40,17 +43,21 @@ export function modesIn(options: Settings): Mode[] {
   return MODES.filter((mode) => options[mode] !== undefined && options[mode] !== false);
 }
 
-/** The given options, and for those that are missing the environment's. @throws `badarg`, with the variable's name */
+/**
+ * Returns the options, with the missing ones filled in from the environment.
+ *
+ * @throws `badarg`, with the name of the variable
+ */
 export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv): Settings {
-  // simulated nodes are what their test says, wherever it runs
+  // A simulated node ignores the environment, so that a test behaves the same on every machine.
   const environment = options.env === undefined ? variables : {};
   const given = definedOf(options);
   // A mode in code overrides the mode of the environment, except for `local: true`. A fleet that ignored
-  // QUORATE_POSTGRES would run every job on every machine, so that combination is left to be refused.
+  // QUORATE_POSTGRES would run every job on every machine, so both are kept and `planDeployment` refuses them.
   const overridden: readonly string[] = modesIn(given).some((mode) => mode !== 'local') ? MODES : [];
   const found: Settings[] = [];
   for (const [name, toSettings] of Object.entries(VARIABLES)) {
-    // what does not count is not read: its file may be missing, or a pipe that was read already
+    // An overridden variable is not read, because its file may be missing or may be a pipe that was already consumed.
     if (optionOf(name) in given || overridden.includes(optionOf(name))) continue;
     const text = readVariable(`QUORATE_${name}`, environment);
     if (text !== null) found.push(toSettings(text, `QUORATE_${name}`));
@@ -58,12 +65,12 @@ export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv)
   return { ...Object.assign({}, ...found), ...('tls' in given ? {} : tlsOf(environment)), ...given };
 }
 
-/** `dataDir` of `DATA_DIR`. */
+/** Converts a variable name such as `DATA_DIR` to an option name such as `dataDir`. */
 function optionOf(name: string): string {
   return name.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** A line for each variable that sets nothing, and was meant to. */
+/** Returns a warning for each unknown `QUORATE_` variable, with the most similar known name. */
 export function explainUnknownVariables(environment: NodeJS.ProcessEnv): NodeLogEvent[] {
   const names = Object.keys(environment).filter((name) => name.startsWith('QUORATE_') && !SET_BY_OTHERS.test(name));
   return names.flatMap((variable): NodeLogEvent[] => {
@@ -74,7 +81,7 @@ export function explainUnknownVariables(environment: NodeJS.ProcessEnv): NodeLog
   });
 }
 
-/** How many letters have to be put in, taken out or changed to make one of the other. */
+/** The Levenshtein distance between two strings. */
 function distance(one: string, other: string): number {
   let row = Array.from({ length: other.length + 1 }, (_, i) => i);
   for (const [i, letter] of [...one].entries()) {
@@ -88,7 +95,10 @@ function distance(one: string, other: string): number {
   return row[other.length] as number;
 }
 
-/** It is neither trimmed nor refused: nodes that run with it would be shut out. */
+/**
+ * Returns warnings about the cookie. It is not trimmed or refused, because that would shut out nodes that already use
+ * it.
+ */
 export function explainCookie(cookie: unknown): NodeLogEvent[] {
   if (typeof cookie !== 'string') return [];
   const events: NodeLogEvent[] = [];
@@ -104,18 +114,22 @@ export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
   return {};
 }
 
-/** Null: it is not set. @throws `badarg` */
+/**
+ * Returns the value of the variable or the contents of its `_FILE`, or null if neither is set.
+ *
+ * @throws `badarg`
+ */
 export function readVariable(name: string, environment: NodeJS.ProcessEnv): string | null {
   const text = environment[name] ?? '';
   const file = environment[`${name}_FILE`] ?? '';
   if (text !== '' && file !== '') throw nodeError('variable_and_file', { variable: name });
   if (file === '') return text === '' ? null : text;
   try {
-    // who can write it decides who gets in
+    // A user who can write the cookie file can gain access to the cluster.
     if (name === 'QUORATE_COOKIE' && process.platform !== 'win32' && (statSync(file).mode & 0o022) !== 0)
       throw new Error(`${file} is writable by other users. Run chmod go-w on it.`);
     const content = readFileSync(file, 'utf8').trim();
-    // a secret that was not mounted must not leave the node without TLS, or with another cookie
+    // An empty file must not count as unset. The node would start without TLS, or with another cookie.
     if (!/[^\0]/.test(content)) throw new Error(`${file} is empty`);
     return content;
   } catch (error) {
@@ -133,7 +147,7 @@ function wholeOf(text: string, variable: string): number {
   throw runtimeError('invalid_variable', { variable, expected: 'a whole number', received: text });
 }
 
-/** A lookup, or a list with commas. */
+/** Parses `dns:...`, `srv:...` or a comma-separated list. */
 export function peersOf(text: string): readonly string[] | Discovery {
   return /^(?:dns|srv):/.test(text) ? (text as Discovery) : listOf(text);
 }
@@ -142,7 +156,7 @@ function listOf(text: string): readonly string[] {
   return text.split(',').flatMap((one) => one.trim() || []);
 }
 
-/** `HOST`, `HOST:PORT`, `:PORT`; an IPv6 address with a port in brackets. */
+/** Parses `HOST`, `HOST:PORT` or `:PORT`. An IPv6 address needs brackets if a port follows. */
 function addressOf(text: string, variable: string): NonNullable<QuorateOptions['listen']> {
   const [, bracketed, plain, port] =
     /^(?:\[([\da-f:.]+)\]|([^:[\]]*|[\da-f:.]*:[\da-f.]*:[\da-f:.]*))(?::(\d{1,5}))?$/i.exec(text) ?? [];

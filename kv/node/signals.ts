@@ -1,6 +1,6 @@
 /**
- * SIGTERM and SIGINT for programs that do not handle them: their nodes stop in order, and then the program ends as it
- * would have. So a plain `kill` of one node after the other costs no value, which it would if two died at once.
+ * Handles SIGTERM and SIGINT for applications that do not. The nodes shut down gracefully, and then the signal is
+ * raised again to end the OS process. So a plain `kill` hands off a node's work, instead of looking like a crash.
  */
 import { constants } from 'node:os';
 import { isMainThread } from 'node:worker_threads';
@@ -9,29 +9,35 @@ import { afterEcho, lastStops, outlive, type Stoppable } from '../../supervisors
 type ExitListener = (isAfterSignal: boolean) => void;
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-/** Of a container: the system drops the signals that it does not listen for. */
+/** The kernel drops signals that have no handler if they are sent to pid 1, the first process of a container. */
 const IS_FIRST = process.pid === 1;
 const running: Set<Stoppable> = new Set();
 const exitListeners: Set<ExitListener> = new Set();
 let hasSignalCome = false;
 
-/** Before an `Application` ends the program, and before a signal does if it `takesSignals`. Until `forget`. */
+/**
+ * Stops the node before an `Application` exits the OS process and, with `takesSignals`, before a signal ends it.
+ * `unregister` undoes this.
+ */
 export function stopAtEnd(node: Stoppable, takesSignals: boolean): void {
   lastStops.add(node);
   if (!isMainThread || !takesSignals) return;
-  // first of all: those who listen once are no longer there when they have been called
+  // This listener must run first. A `once` listener that ran before it would no longer be counted.
   if (running.size === 0) for (const signal of SIGNALS) process.prependListener(signal, onSignal);
   running.add(node);
 }
 
-/** Until the result is called a signal ends the program at once, also as the first of a container. */
+/** Makes a signal end the OS process immediately, even as pid 1, until the returned function is called. */
 export function endOnSignals(): () => void {
   const nothing = { stop: () => Promise.resolve() };
   if (IS_FIRST) stopAtEnd(nothing, true);
   return () => forget(nothing);
 }
 
-/** A signal waits for a stop that the program has begun; after one that the program has handled, only its echo. */
+/**
+ * Unregisters a node when `stopped` settles, so that a signal waits for a shutdown that the application has started. If
+ * the application has already handled a signal, only duplicates of that signal wait.
+ */
 export function forgetAfter(node: Stoppable, stopped: Promise<void>): Promise<void> {
   if (hasSignalCome) afterEcho(() => forget(node));
   return stopped.finally(() => forget(node));
@@ -44,10 +50,10 @@ export function forget(node: Stoppable): void {
 
 function onSignal(signal: NodeJS.Signals): void {
   hasSignalCome = true;
-  // the application, or its tools, end the program in their own way
+  // Another listener means that the application or its tooling handles the shutdown itself.
   if (process.listenerCount(signal) > 1 + deferringListeners()) return;
-  // Those are called next, and would end the program if they were alone. Nor may a signal end it that comes
-  // right after, passed on by a parent in the same process group.
+  // The listeners of `signal-exit` run next, and would end the OS process if they were the only ones. A duplicate
+  // signal, which a parent in the same process group forwards, must not end it either.
   const company = (): void => undefined;
   for (const one of SIGNALS) process.on(one, company);
   const part = (): void => SIGNALS.forEach((one) => process.off(one, company));
@@ -58,7 +64,7 @@ function onSignal(signal: NodeJS.Signals): void {
   });
   if (process.listenerCount('uncaughtException') === 0) process.on('uncaughtException', outlive);
   const stopped = Array.from(running, (node) => {
-    // a later signal ends the program at once
+    // A later signal ends the OS process immediately.
     forget(node);
     return node.stop({ endsProgram: true });
   });
@@ -84,7 +90,10 @@ function tellExitListeners(): void {
   for (const listener of exitListeners) listener(hasSignalCome);
 }
 
-/** Of `signal-exit` 3 and 4, as in execa and many others: like ours, they leave it to whoever else listens. */
+/**
+ * Counts the listeners of `signal-exit` 3 and 4, which execa and many other packages use. Like ours, they do nothing
+ * while there is another listener.
+ */
 function deferringListeners(): number {
   const countOf = (owner: object, name: PropertyKey): number =>
     (Reflect.get(owner, name) as { count?: number } | undefined)?.count ?? 0;

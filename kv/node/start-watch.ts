@@ -1,6 +1,6 @@
 /**
- * A start takes as long as there is to read, and as slow as the disk is: what is limited is the time of one step, so
- * that no program waits for ever for what went wrong.
+ * Waits for the store to start, and logs a slow start. The total time depends on the amount of data and the speed of
+ * the disk, so the timeout applies to each step instead.
  */
 import type { QuorateError, Self } from '../../runtime/index.ts';
 import { innerOf } from '../../runtime/internal.ts';
@@ -11,7 +11,7 @@ import type { Log } from './log-messages.ts';
 const STEP_MS = 60_000;
 const SAY_MS = 10_000;
 
-/** Of the root, or about its end. */
+/** A message from the root process, or the DOWN message about it. */
 type Answer = readonly unknown[];
 
 function isAnswer(message: unknown): message is Answer {
@@ -28,7 +28,7 @@ export async function watchStart(self: Self, log?: Log): Promise<Answer | Quorat
   const beganMs = env.now();
   let sayAtMs = beganMs + SAY_MS;
   let what = 'its data directory';
-  // looks are counted: the time in which the program stood still is not that of the step
+  // The timeout counts polls instead of time, so that a pause of the OS process is not charged to the step.
   for (let looks = 0; looks < STEP_MS / POLL_MS;) {
     const news = await self.receive(isNews, { timeoutMs: POLL_MS, otherwise: null });
     if (isAnswer(news)) return news;

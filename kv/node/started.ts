@@ -1,6 +1,6 @@
 /**
- * The nodes that `startQuorate` has running in this program. Next.js in development, and whatever else reloads a
- * program without ending it, evaluates its modules again, and those start their node again: they get the one that runs.
+ * Tracks the nodes that `startQuorate` is running in this OS process. Hot reloading, as in Next.js in development,
+ * evaluates modules again, and they call `startQuorate` again. Such a call gets the node that is already running.
  */
 import { inspect } from 'node:util';
 import { hasStopped } from '../../runtime/internal.ts';
@@ -14,20 +14,20 @@ interface Stoppable {
 }
 
 interface Started {
-  /** Its options as text: what functions and loggers they hold is made anew with the modules. */
+  /** The options as a string. They are not compared by identity, because a reload creates new functions and objects. */
   readonly as: string;
   readonly quorate: Promise<Stoppable>;
-  /** Null: it is being started. */
+  /** Null while the node is starting. */
   running: Stoppable | null;
 }
 
 const started = new Map<string, Started>();
 
-/** The running node of that name and these options, else what `start` gives. */
+/** Resolves to the running node with the same name and options, or else to the result of `start`. */
 export async function startOnce<T extends Stoppable>(options: QuorateOptions, start: () => Promise<T>): Promise<T> {
-  // Simulated nodes, and those with a network of their own, live in other worlds: there the name says nothing.
+  // A simulated node, or a node with a custom transport, is on its own network, where the same name is no conflict.
   if (options.env !== undefined || options.transport !== undefined) return start();
-  // at once: a node that starts again would else come behind those that were started after it
+  // Stopped nodes are removed before the first await. Otherwise a restart would be overtaken by later calls.
   for (const [its, { running }] of started)
     if (running !== null && hasStopped(running.node.scheduler)) started.delete(its);
   const as = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
@@ -36,7 +36,8 @@ export async function startOnce<T extends Stoppable>(options: QuorateOptions, st
   const former = started.get(name);
   const running = (await former?.quorate.catch(() => undefined)) as T | undefined;
   if (running?.isStopping === false) return former?.as === as ? running : start();
-  // until its end it is the node of the program's calls, and the new one would never be
+  // API calls use the old node until it has stopped. A new node that started before then would never become the
+  // default.
   if (running !== undefined) await running.stop().catch(() => undefined);
   // Another call may have been faster.
   if (started.get(name) !== former) return startOnce(options, start);

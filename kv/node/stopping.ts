@@ -1,4 +1,4 @@
-/** Whether a node is being stopped, for those who wait for something of it. */
+/** Tracks the shutdown of a node, and rejects the calls that are waiting for the node when the shutdown begins. */
 import { onAbort, refuseNextTurn } from '../../runtime/internal.ts';
 import type { LocalNode, QuorateError } from '../../runtime/index.ts';
 import { nodeError } from './error-messages.ts';
@@ -13,20 +13,22 @@ export class Stopping {
     this.#node = node;
   }
 
-  /** `endsProgram`: a signal, or an application, told it to end. */
+  /** `endsProgram` means that the OS process exits after the shutdown, because of a signal or an `Application`. */
   begin(endsProgram: boolean): void {
     this.#endsProgram ||= endsProgram;
     this.#controller.abort();
   }
 
-  /** The OS process exits while the node runs. A script that calls `process.exit` on its own is not reported. */
+  /**
+   * Logs that the OS process is exiting while the node runs. A script that simply calls `process.exit` is not reported.
+   */
   reportExit(log: Log, isAfterSignal: boolean): void {
     if (this.#node.isStopping) return;
     if (this.#controller.signal.aborted && this.#node.nodes().length > 0) log({ code: 'handoff_interrupted' });
     else if (isAfterSignal) log({ code: 'shutdown_skipped' });
   }
 
-  /** What is asked for, or `stopped` when the node is stopped before it is there. */
+  /** Resolves to the result of `run`, or rejects with `stopped` if the shutdown begins first. */
   async unless<T>(what: string, ask: () => Promise<T>): Promise<T> {
     const { signal } = this.#controller;
     const stopped = (): QuorateError => nodeError('node_stopped', { operation: what, node: this.#node.name });
@@ -36,7 +38,7 @@ export class Stopping {
     try {
       return await Promise.race([ask(), isStopped]);
     } catch (error) {
-      // a program that was told to end is not to end with this error instead
+      // The OS process is about to exit. A rejection could crash it before the shutdown has finished.
       if (this.#endsProgram) await new Promise(() => undefined);
       throw this.#node.isStopping ? stopped() : error;
     } finally {

@@ -86,7 +86,7 @@ export class StoreKeeper {
     });
   }
 
-  /** The runtime has already logged these failures. */
+  /** Updates the health reason when the system thread cannot restart. The runtime has already logged the failure. */
   readonly #onDist = ({ node, code, detail }: DistReport): void => {
     const isRestartFailure = code === 'thread_restart_failed' || code === 'network_restart_failed';
     if (node === this.#node.name && isRestartFailure && this.#ended !== null)
@@ -143,7 +143,7 @@ export class StoreKeeper {
     }
   }
 
-  /** Killing the thread ends every wait for its processes. */
+  /** Kills the system thread if it is unresponsive, which ends every wait for its processes. */
   #endIfStuck(): void {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
@@ -157,7 +157,10 @@ export class StoreKeeper {
     this.watch(this.#root);
   }
 
-  /** Without a data directory the hard state was lost with the thread. Bootstrapping again would split the cluster. */
+  /**
+   * Returns the options for a restart. Without a data directory the hard state was lost with the thread, and
+   * bootstrapping again would split the cluster.
+   */
   #treeForRestart(): TreeOptions {
     const tree = this.#tree;
     if ('external' in tree || tree.options.dataDir !== null || this.#wasAlone) return tree;

@@ -43,7 +43,7 @@ const TIMER_RETRY_MS_MAX = 600_000;
 const IDLE = Symbol('idle');
 
 export class Activation {
-  /** It has answered its last call. */
+  /** True after the activation has answered its last call. */
   isReleasing = false;
   readonly #host: ActivationHost;
   readonly #key: string;
@@ -58,7 +58,7 @@ export class Activation {
   #flushing: Promise<void> | null = null;
   #isWaiting = false;
   #wasWoken = false;
-  /** Once it retires: how many queued calls it may still start, and until when. */
+  /** Set when the activation retires: the number of queued calls that it may still start, and the deadline for that. */
   #backlog: { calls: number; readonly untilMs: number } | null = null;
   #otherOwner: Pid | null = null;
 
@@ -240,7 +240,10 @@ export class Activation {
     });
   }
 
-  /** Writes and replies until no finished call is left. It starts after the turn, so that one write covers the turn. */
+  /**
+   * Writes the record and replies until no finished call is left. It starts at the end of the event loop turn, so that
+   * one write covers all calls of that turn.
+   */
   async #flush(): Promise<void> {
     const { at, hold } = this.#host;
     const [record, started] = [this.#record, this.#started];

@@ -11,7 +11,7 @@ export interface ActorContext {
   destroy(): void;
 }
 
-/** The context reaches the base class this way, so that field initializers can use it without a constructor. */
+/** Passes the context to the base class, so that field initializers can use it and subclasses need no constructor. */
 let constructing: ActorContext | null = null;
 
 /**
@@ -110,7 +110,9 @@ export type ActorStub<A> = {
   ]: A[Name] extends (...args: infer Args) => infer Result ? (...args: Args) => Promise<Awaited<Result>> : never;
 };
 
-/** A stub with a method `then` could not be returned from an async function. */
+/**
+ * Names that are not callable methods. `then` is among them, because an async function could not return such a stub.
+ */
 const RESERVED_NAMES: readonly ['constructor', 'onActivate', 'state', 'then'] = [
   'constructor',
   'onActivate',

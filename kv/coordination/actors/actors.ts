@@ -1,10 +1,10 @@
 /**
- * Durable actors: a class whose state survives, called from any instance (docs/guides/actors.md;
+ * Durable actors: objects with persistent state that any instance of the application can call (docs/guides/actors.md;
  * kv/paxos/PROTOCOL.md, 11).
  *
  * - An actor is one register (record.ts). Only the activation that has claimed it last can write it (ownership.ts).
  * - A host claims an actor only if the owner has released it or is no longer a member of the type (members.ts).
- * - A reply leaves after the write, and only while the host's lease is valid (activation.ts).
+ * - A reply is sent after the write, and only while the host's lease is valid (activation.ts).
  * - The caller resends a call until its deadline (caller.ts), and the stored results make it run once (results.ts).
  */
 import type { Pid } from '../../../runtime/index.ts';
@@ -34,6 +34,7 @@ import { watchState } from './watch.ts';
 
 /** The actors of one type. A key is a string of up to 1,024 characters. */
 export interface Actors<A extends Actor> {
+  /** The type name that was passed to `actors`. */
   readonly type: string;
   /**
    * Returns a stub with the actor's methods. It does no I/O; the first call activates the actor.
@@ -42,8 +43,8 @@ export interface Actors<A extends Actor> {
    * the call is resent until its deadline, and changes the state once. Other errors have a `code` and an `outcome`:
    *
    * - `timeout`, `aborted`, `stopped` and `too_old`: the call may have taken effect if the outcome is `unknown`.
-   * - `overloaded`, `call_cycle`, `no_method`, `invalid_value`, `no_bucket` and `no_node`: it has not.
-   * - `noconnection`: the owner is on another machine and accepts no connections.
+   * - `overloaded`, `call_cycle`, `no_method`, `invalid_value`, `no_bucket` and `no_node`: the call had no effect.
+   * - `noconnection`: the actor runs on another machine, on a node that accepts no connections.
    *
    * @throws `invalid_value`
    */
@@ -54,8 +55,8 @@ export interface Actors<A extends Actor> {
    */
   watch(key: string, options?: { readonly signal?: AbortSignal }): AsyncGenerator<ActorState<A>, void>;
   /**
-   * The sorted keys of the actors that have changed their state and have not been destroyed. It reads all of them.
-   * Rejects with `no_quorum`, `timeout` and `aborted`.
+   * Resolves to the sorted keys of the actors that have changed their state and have not been destroyed. It reads every
+   * actor of the type. Rejects with `no_quorum`, `timeout` and `aborted`.
    */
   keys(options?: { readonly signal?: AbortSignal }): Promise<string[]>;
   /** Activates the actor and resolves to its process, which exits when it sleeps or moves. Rejects like a call. */
@@ -73,8 +74,8 @@ const definitions = new Map<string, Definition>();
 const registrationsAt: WeakMap<Scheduler, Map<string, Registration>> = new WeakMap();
 
 /**
- * Registers a class under a type name, and returns the access to its actors. Every instance that registers the type
- * runs a share of the actors and of their timers. It may be called before `startQuorate`.
+ * Registers a class under a type name, and returns a handle for calling its actors. Every instance that registers the
+ * type runs a share of the actors and of their timers. It may be called before `startQuorate`.
  *
  * ```ts
  * class Counter extends Actor {
@@ -89,7 +90,8 @@ const registrationsAt: WeakMap<Scheduler, Map<string, Registration>> = new WeakM
  * const count = await counters.get('visits').increment();
  * ```
  *
- * The type name is part of the stored data, and the class name is not. State and timers may take up to 256 KiB.
+ * The type name has 1 to 255 characters. It is part of the stored data, and the class name is not. The state and timers
+ * of an actor may take up to 256 KiB.
  *
  * @throws `invalid_value`
  */

@@ -9,7 +9,7 @@ import type { Definition } from './options.ts';
 
 type Activations = ReadonlyMap<string, { readonly pid: Pid }>;
 
-/** There is one for every activation, so it stores two references and computes the rest. */
+/** Describes an activation as a server. Every activation has one, so it stores two references and computes the rest. */
 export class ActivationFace implements ServerFace {
   readonly #host: { readonly pid: Pid; readonly definition: Definition };
   readonly #instance: ActorInstance;

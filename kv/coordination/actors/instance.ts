@@ -20,7 +20,7 @@ export interface Invocation {
   readonly timer?: ActorTimer;
 }
 
-/** Continues in the same step in which a transaction ends. */
+/** A callback that runs synchronously when a transaction ends. */
 type Finish<T> = (outcome: Outcome) => T;
 
 interface Transaction extends Pick<Invocation, 'callId' | 'method' | 'path'> {
@@ -41,7 +41,7 @@ const NO_ARGUMENTS = accepted('actors', encodeValue([]));
 
 const running = new AsyncLocalStorage<Transaction>();
 
-/** The calls of actors that the present code is nested in. */
+/** Returns the actor calls that the running code is nested in, outermost first. */
 export function currentPath(): readonly PathStep[] | undefined {
   const outer = running.getStore();
   return outer && [...outer.path.slice(1 - PATH_MAX), { callId: outer.callId, label: outer.label }];
@@ -71,7 +71,7 @@ export class ActorInstance implements ActorContext {
     return this.#self.signal;
   }
 
-  /** The digest fits into an HTTP header, and does not reveal the key to other services. */
+  /** Returns a digest of the call id, which fits into an HTTP header and does not reveal the key to other services. */
   get callId(): string {
     return createHash('sha256').update(this.#current('callId').callId).digest('base64url');
   }

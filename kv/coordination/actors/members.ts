@@ -12,11 +12,11 @@ import { lockKey } from '../service/queue.ts';
 
 interface Member {
   readonly pid: Pid;
-  /** Only an `up` member is monitored. A `stopping` one is too, but it takes no new actors. */
+  /** `up` and `stopping` members are monitored. A `stopping` member takes no new actors. */
   status: 'up' | 'stopping' | 'disconnected' | 'exited';
 }
 
-/** Hints may be lost, and a lease expires without a write of the lock. */
+/** The members are polled, because hints may be lost and a lease expires without a write to the lock. */
 const POLL_MS = 5000;
 /** How old the view may be while a call waits for a member. */
 const FRESH_MS = 200;
@@ -57,7 +57,7 @@ export class Members {
     return this.#highest(key, ({ status }) => status === 'up' || (mayStop && status === 'stopping'));
   }
 
-  /** The same among all members, so that hosts agree on it however they are connected. */
+  /** Like `place`, but chooses among all members, so that hosts agree on the result however they are connected. */
   responsibleFor(key: string): Pid | null {
     return this.#highest(key, () => true);
   }

@@ -1,4 +1,4 @@
-/** The options of `actors` and of its stubs. An invalid option is an `invalid_value` that names it. */
+/** The options of `actors` and of its stubs. An invalid option causes an `invalid_value` error that names it. */
 import { isName } from '../../key.ts';
 import {
   assertValidOptions,
@@ -13,10 +13,11 @@ import { isText } from '../../common/shape.ts';
 import { assertArgument } from '../error-messages.ts';
 import { Actor, methodsOf, type ActorClass } from './actor.ts';
 
+/** The options of `actors`. They apply to this instance of the application. */
 export interface ActorsOptions {
-  /** An actor without calls sleeps after this time, which frees its memory. Default: 60,000. */
+  /** An actor sleeps after this many milliseconds without a call, which frees its memory. Default: 60,000. */
   readonly idleMs?: number;
-  /** The deadline of calls, up to 300,000. Default: 30,000, which is longer than a failover. */
+  /** The timeout of each call in milliseconds, up to 300,000. Default: 30,000, which is longer than a failover. */
   readonly timeoutMs?: number;
   /** The most calls that may wait for one actor. Further calls reject with `overloaded`. Default: 1,000. */
   readonly queueMax?: number;
@@ -26,14 +27,15 @@ export interface ActorsOptions {
   readonly host?: boolean;
 }
 
+/** The options of `Actors.get`. They apply to every call through the stub. */
 export interface ActorCallOptions {
-  /** The deadline of each call. Default: the option of `actors`. */
+  /** The timeout of each call in milliseconds, up to 300,000. Default: the `timeoutMs` that was passed to `actors`. */
   readonly timeoutMs?: number;
-  /** Ends the wait for a reply. The method may still run. */
+  /** Ends the wait for a reply with `aborted`. The method may still run. */
   readonly signal?: AbortSignal;
   /**
-   * A method runs once per key, and later calls get the stored result. A call that throws does not use up the key. An
-   * actor remembers its last 256 keys for 24 hours.
+   * Makes a method run once per idempotency key; later calls get the stored result. A call that throws does not use up
+   * the key. An actor remembers its last 256 keys for 24 hours.
    */
   readonly idempotencyKey?: string;
   /**

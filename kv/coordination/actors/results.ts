@@ -54,7 +54,7 @@ export class ResultLog {
     return outcome ?? (number < doneBelow || sentAtMs <= this.#forgottenMs ? null : undefined);
   }
 
-  /** The same for an earlier call with the same idempotency key. */
+  /** Like `find`, but looks for an earlier call with the same idempotency key. */
   findByKey(call: ActorCall, nowMs: number): Outcome | null | undefined {
     const digest = digestOf(call);
     const found = this.#keyed.find((entry) => entry[0] === digest);

@@ -9,7 +9,7 @@ import { clientAt } from '../service/client.ts';
 import { registersAt } from '../service/remote-registers.ts';
 import type { StoredActor } from './record.ts';
 
-/** Hints may be lost. */
+/** The register is also polled, because change hints may be lost. */
 const POLL_MS = 2000;
 
 const feedsAt: WeakMap<Scheduler, Map<RegisterKey, Feed>> = new WeakMap();

@@ -17,14 +17,16 @@ import { DUE_MAX, enqueue, hasTick, manualTick, setPaused, type ScheduleRecord }
 import { parseRecord, POLL_MS, recordKeyOf, ScheduleRegister, type Step } from './register.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
 
-/** This instance of a schedule. */
+/** The result of `cron`: the handle of a schedule on this instance of the application. */
 export interface Scheduled {
+  /** The name that was passed to `cron`. */
   readonly name: string;
   /**
    * Starts no more runs on this instance; other instances continue. Resolves when the local runs have ended, or
    * immediately if the job itself calls it.
    */
   stop(): Promise<void>;
+  /** Calls `stop` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
@@ -110,7 +112,7 @@ function run(name: string, options: { readonly signal?: AbortSignal } = {}): Pro
   return result;
 }
 
-/** Implements `cron.run`. Calls `onUnclaimed` once if no instance seems to be there to run the tick. */
+/** Implements `cron.run`. Calls `onUnclaimed` once if no instance appears to be available to run the tick. */
 export async function runAndWait(
   name: string,
   options: { readonly signal?: AbortSignal },

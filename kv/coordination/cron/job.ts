@@ -17,6 +17,7 @@ export interface ScheduledRun {
    * when the tick runs again (`onDeath: 'again'`), so it can serve as an idempotency key.
    */
   readonly tick: string;
+  /** The time for which the tick was scheduled. */
   readonly plannedAt: Date;
   /** Starts at 1, and increases when the tick runs again. */
   readonly attempt: number;
@@ -29,6 +30,7 @@ export interface ScheduledRun {
   readonly lock: Hold;
 }
 
+/** The function that `cron` runs at each tick. A returned promise is awaited. If it throws, the outcome is `failed`. */
 export type Job = (run: ScheduledRun) => unknown;
 
 /** The state that a run shares with its instance. */

@@ -4,6 +4,7 @@ import { coordinationError, invalidArgument } from '../error-messages.ts';
 import type { Plan } from './record.ts';
 import { dateOf, findSyntaxError, tickAfter } from './ticks.ts';
 
+/** The options of `cron`. */
 export interface ScheduleOptions {
   /** The time zone of the expression, such as `Europe/Berlin`. Default: UTC. */
   readonly timeZone?: string;
@@ -27,7 +28,7 @@ export interface ScheduleOptions {
    * Default: no limit, so a job that hangs blocks the following ticks.
    */
   readonly timeoutMs?: number;
-  /** Delays all ticks by the same amount, which is chosen at random between 0 and this value. */
+  /** Delays all ticks by the same number of milliseconds, chosen at random between 0 and this value. Default: 0. */
   readonly jitterMs?: number;
   /** Stops this instance of the schedule, like `stop`. */
   readonly signal?: AbortSignal;

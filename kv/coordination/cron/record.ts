@@ -45,7 +45,16 @@ export interface Run extends Tick, Claim {
 
 export const OUTCOMES = ['done', 'failed', 'skipped', 'missed', 'died', 'replaced'] as const;
 
-/** How a tick ended. docs/guides/cron.md explains each outcome. */
+/**
+ * How a tick ended.
+ *
+ * - `done`: the job returned.
+ * - `failed`: the job threw or timed out.
+ * - `died`: the node crashed, shut down or lost its lease during the run.
+ * - `missed`: the tick was over a minute late, because no instance was running or there was no quorum.
+ * - `skipped`: the previous run was still in progress.
+ * - `replaced`: a later tick aborted the run, with `overlap: 'replace'`.
+ */
 export type Outcome = (typeof OUTCOMES)[number];
 
 export interface Past extends Tick {
@@ -205,7 +214,7 @@ export function end(
   return { ...next, past: next.past.filter((tick) => tick !== skipped), due: [asTick(skipped)] };
 }
 
-/** Makes a tick due again whose job was not called, unless a later tick has replaced it. */
+/** Makes a tick due again if its job was not called, unless a later tick has replaced it. */
 export function giveBack(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
   const run = runOf(record, claim);
   if (run === undefined) return record;

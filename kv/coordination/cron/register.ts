@@ -10,7 +10,10 @@ import { CHOICES, isDelay, isInterval } from './options.ts';
 import { hasTick, LATE_MS, OUTCOMES, RUNNING_MAX, runOf, tickOf, type Plan, type ScheduleRecord } from './record.ts';
 import { findSyntaxError, tickAfter } from './ticks.ts';
 
-/** Change hints can be lost, the clock can be set, and timers do not advance while the machine sleeps. */
+/**
+ * The register is also polled, because hints can be lost, the clock can be set, and timers stop while the machine
+ * sleeps.
+ */
 export const POLL_MS = 5000;
 
 export type Step = (record: ScheduleRecord, nowMs: number) => ScheduleRecord;
@@ -19,7 +22,10 @@ export function recordKeyOf(name: string): RegisterKey {
   return registerKey('cron', '$cron', 'schedule', name);
 }
 
-/** Its operations wait for a quorum until the signal aborts, and resolve to null if the schedule does not exist. */
+/**
+ * The register of one schedule. Its operations wait for a quorum until the signal aborts, and resolve to null if the
+ * schedule does not exist.
+ */
 export class ScheduleRegister {
   readonly at: Scheduler;
   readonly name: string;

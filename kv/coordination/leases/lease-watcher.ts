@@ -33,11 +33,11 @@ interface Watched {
   isDisconnected: boolean;
   isSuspected: boolean;
   monitor: Ref | null;
-  /** Ends the current pause of its loop. */
+  /** Ends the current pause of the loop that checks this lease. */
   wake: AbortController;
 }
 
-/** Shares of the lease duration. */
+/** These three times are fractions of the lease duration. */
 const SUSPECT_AFTER = 0.4;
 const POLL_SILENT = 0.2;
 const POLL_DISCONNECTED = 0.02;
@@ -56,7 +56,7 @@ export class LeaseWatcher {
   readonly #expired = new Set<LeaseId>();
   readonly #reads = new Map<LeaseId, Promise<void>>();
 
-  /** It runs until `self` exits. */
+  /** The watcher runs until `self` exits. */
   constructor(registers: Registers, self: Self, incarnation: Incarnation, listener: LeaseListener) {
     this.#registers = registers;
     this.#self = self;

@@ -17,7 +17,10 @@ export interface LeaseRecord {
   readonly incarnation: unknown;
 }
 
-/** One run of a node. Other nodes may be able to prove that it has ended, and then need not wait for its lease. */
+/**
+ * One run of a node, from its start to its exit. If other nodes can prove that it has ended, they need not wait for its
+ * lease.
+ */
 export interface Incarnation {
   describe(): unknown;
   /** True only if the incarnation that gave this description can never run again. */
@@ -50,7 +53,7 @@ export interface LeaseTimes {
   readonly stopMs: number;
 }
 
-/** The shares satisfy T (1 - rho) > F (1 + rho) + S (1 - rho^2) for a clock rate error rho of up to 1.5 %. */
+/** The fractions satisfy T (1 - rho) > F (1 + rho) + S (1 - rho^2) for a clock rate error rho of up to 1.5 %. */
 export function leaseTimes(leaseMs: number): LeaseTimes {
   return { leaseMs, renewMs: leaseMs / 5, validMs: 0.88 * leaseMs, stopMs: 0.09 * leaseMs };
 }

@@ -60,7 +60,9 @@ export class OwnLease {
     if (!this.#isRunning) void this.#run(afterMs);
   }
 
-  /** Expires the lease at once. All holders must have stopped. If the write fails, the lease runs out instead. */
+  /**
+   * Expires the lease at once. All holders must have stopped. If the write fails, other nodes expire the lease later.
+   */
   async release(): Promise<void> {
     const id = this.#end();
     const options = { isUrgent: true, timeoutMs: this.times.renewMs };
@@ -135,13 +137,13 @@ export class OwnLease {
     term.timer = this.#env.setTimer(Math.max(1, term.deadline.remainingMs()), onTime, true);
   }
 
-  /** Whether the term continues. */
+  /** Abandons the lease if its deadline has passed. Returns whether the term continues. */
   #check(term: Term): boolean {
     if (this.#term === term && term.deadline.remainingMs() <= 0) this.#lose(term);
     return this.#term === term;
   }
 
-  /** The register is left to run out, which gives the holders their time to stop. */
+  /** Abandons the lease without deleting its register, which gives the holders their time to stop. */
   #lose(term: Term): void {
     this.#end();
     this.#owner.onLost(Math.round(this.times.validMs - term.deadline.remainingMs()));

@@ -17,7 +17,9 @@ export interface Acquisition extends Partial<Pick<LockRequest, 'permits' | 'mode
   /** The process that holds the lock and releases it by exiting. Without it, a function holds the lock. */
   readonly owner?: Self;
   readonly onLost: Grant['onLost'];
-  /** The node shuts down. This is much cheaper than the signal of the hold, which needs an error as its reason. */
+  /**
+   * Called when the node starts to shut down. It is much cheaper than the hold's signal, which needs an error object.
+   */
   readonly onStopping?: () => void;
 }
 
@@ -28,7 +30,10 @@ export interface WaitLimits {
 
 const exiting: WeakSet<Scheduler> = new WeakSet();
 
-/** The application exits when this node has stopped. A rejection of its waiting requests would crash it before that. */
+/**
+ * Keeps waiting requests pending during the shutdown. The application exits when this node has stopped, and a rejection
+ * would crash it before that.
+ */
 export function leaveWaiting(at: Scheduler): void {
   exiting.add(at);
 }
@@ -37,7 +42,7 @@ export function leaveWaiting(at: Scheduler): void {
 export function acquire(at: Scheduler, acquisition: Acquisition, limits: WaitLimits = {}): Promise<LockHold | null> {
   const request = (): Promise<LockHold | null> => requestLock(at, acquisition, limits);
   const step = { kind: 'store', of: LOCK_BUCKET, what: 'lock', key: () => acquisition.name } as const;
-  // A refusal takes a turn, so that a retry loop does not block the event loop.
+  // A rejection waits for the next event loop turn, so that a retry loop does not block the event loop.
   return (follower === null ? request() : follower.follow(step, request)).catch((error: unknown) =>
     refuseNextTurn(at.env, error),
   );
@@ -87,7 +92,7 @@ function requestLock(at: Scheduler, acquisition: Acquisition, limits: WaitLimits
   });
 }
 
-/** Calls `giveUp` at the timeout or abort, unless the returned function was called before. */
+/** Calls `onExpired` at the timeout or abort, unless the returned function was called before. */
 export function limitWait(
   env: Env,
   acquisition: Acquisition,

@@ -6,7 +6,7 @@ import { KeyMap } from '../../key-map.ts';
 import { log } from '../log-messages.ts';
 
 interface FunctionHold {
-  /** A later request has been checked against this hold, so each hold causes at most one warning. */
+  /** The timer of the warning about a waiting request. It stays set after it fires, so each hold warns at most once. */
   timer: TimerHandle | null;
 }
 

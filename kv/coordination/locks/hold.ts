@@ -9,10 +9,11 @@ import type { Channel, ClientEvent } from '../service/client.ts';
 import { fromSentError, type LossReason } from '../service/messages.ts';
 import type { ThreadLease } from '../service/thread-lease.ts';
 
+/** A granted lock, with its fencing `token` and a `signal` that aborts when the holder must stop. */
 export interface Hold extends HeldLock {
   /**
-   * For at least this many milliseconds no other caller can get the lock, whatever the network does. That excludes
-   * `steal`, `takeover: 'fenced'`, and the end of the holder's process or node.
+   * Returns the number of milliseconds for which no other caller can get the lock, whatever the network does. The
+   * guarantee does not cover `steal`, `takeover: 'fenced'`, or the end of the holder's process or node.
    */
   remainingMs(): number;
   /**
@@ -32,9 +33,11 @@ export interface Hold extends HeldLock {
    */
   fence(key: unknown, options?: FenceOptions): Promise<void>;
   /**
-   * Resolves when the next caller may have the lock. It never rejects: without a quorum it waits for the lease to end.
+   * Releases the lock, and resolves when the next caller may have it. It never rejects: without a quorum it waits for
+   * the lease to end.
    */
   release(): Promise<void>;
+  /** Calls `release` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 

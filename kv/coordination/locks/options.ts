@@ -1,4 +1,4 @@
-/** The options of locks. An invalid option is an `invalid_value` that names it, and nothing is requested. */
+/** The options of locks. An invalid option causes an `invalid_value` error that names it, and no lock is requested. */
 import { isPid, type Self } from '../../../runtime/index.ts';
 import {
   assertValidOptions,
@@ -13,10 +13,14 @@ import {
 import type { LockRequest } from '../service/messages.ts';
 import { SHARED } from '../service/queue.ts';
 
+/** The options that all functions that wait for a lock have in common. */
 export interface WaitForLock {
-  /** Ends the wait. It has no effect once the lock is granted. */
+  /** Ends the wait with `aborted`. It has no effect once the lock is granted. */
   readonly signal?: AbortSignal;
-  /** How long to wait for the lock and for a quorum. Default: indefinitely. To try once, use `ifAvailable`. */
+  /**
+   * How many milliseconds to wait for the lock and for a quorum before rejecting with `timeout`. Default: no limit. To
+   * try once, use `ifAvailable`.
+   */
   readonly timeoutMs?: number;
   /**
    * When this holder's node fails, `exclusive` (the default) admits the next holder after the lease has expired.
@@ -26,19 +30,21 @@ export interface WaitForLock {
   readonly takeover?: 'exclusive' | 'fenced';
 }
 
+/** The options of `Paxtor.lock` and `leader.campaign`. */
 export interface LockOptions extends WaitForLock {
   /** The process that will hold the lock. Default: the calling process. */
   readonly self?: Self;
 }
 
+/** The options of `withLock` and `withLocks`. */
 export interface WithLockOptions extends WaitForLock {
   /** Any number of `shared` holders can have the lock together. Default: `exclusive`. */
   readonly mode?: 'exclusive' | 'shared';
-  /** Makes the lock a semaphore with at most this many holders. It replaces `mode`. */
+  /** Makes the lock a semaphore with at most this many holders. It cannot be combined with `mode`. */
   readonly permits?: number;
-  /** Does not wait. The function gets null if the lock is not free. */
+  /** With true, the call does not wait, and the function gets null if the lock is not free. Default: false. */
   readonly ifAvailable?: boolean;
-  /** Takes the lock from its holders at once. Their code may still be running. */
+  /** With true, the call takes the lock from its holders at once. Their code may still be running. Default: false. */
   readonly steal?: boolean;
 }
 

@@ -26,7 +26,7 @@ interface SharedRequest {
 
 const requestsOf: WeakMap<Self, Map<RegisterKey, SharedRequest>> = new WeakMap();
 
-/** An HTTP handler inherits the context of the process that called `listen`. This marks it as a handler. */
+/** Marks code as an HTTP handler. Such code inherits the context of the process that called `listen`. */
 const handlerOf = new AsyncLocalStorage<Self>();
 subscribe('http.server.request.start', (message) => {
   const self = currentSelf();

@@ -16,8 +16,9 @@ import { runWithLocks } from './with-lock.ts';
 
 const QUERY_RULES: OptionRules = { prefix: ANY, signal: SIGNAL, timeoutMs: DURATION };
 
+/** The options of `Paxtor.query`. */
 export interface LockQueryOptions extends Pick<WaitForLock, 'signal' | 'timeoutMs'> {
-  /** Only keys that begin with this string, or with these elements of an array or tuple. */
+  /** Selects the keys that begin with this string, or with these elements of an array or tuple. Default: all keys. */
   readonly prefix?: unknown;
 }
 
@@ -26,39 +27,41 @@ export interface LockRequestStatus {
   readonly node: string;
   /** The process that holds the lock. For `withLock` it is an internal process of the caller's thread. */
   readonly pid: Pid;
-  /** The fencing token; null while it waits. */
+  /** The fencing token of a holder, or null for a waiter. */
   readonly token: number | null;
-  /** The system time since which it has held the lock or waited, in milliseconds. */
+  /** When the request was granted, or queued if it is still waiting, in milliseconds since 1970. */
   readonly sinceMs: number;
-  /** 1 for an exclusive lock, and null for a shared one. */
+  /** The maximum number of holders: 1 for an exclusive lock, more for a semaphore, and null for a shared lock. */
   readonly permits: number | null;
-  /** The lease duration of its node. */
+  /** The lease duration of the request's node, in milliseconds. */
   readonly leaseMs: number;
 }
 
+/** One lock, as `Paxtor.query` reports it. */
 export interface LockStatus {
   readonly key: unknown;
   readonly holders: readonly LockRequestStatus[];
-  /** In the order in which they will be granted. */
+  /** The waiting requests, in the order in which they will be granted. */
   readonly waiters: readonly LockRequestStatus[];
 }
 
 /**
- * The locks that are held anywhere in the cluster. The result includes the caller's earlier requests and releases.
+ * Lists the locks that are held anywhere in the cluster. The result reflects the caller's earlier requests and
+ * releases.
  *
  * ```ts
  * for (const { key, holders, waiters } of await Paxtor.query({ prefix: 'jobs/' }))
  *   console.log(key, holders[0]?.node, waiters.length);
  * ```
  *
- * Each lock is read at its own time. The holders on a failed node are listed until its lease has expired. Rejects with
- * `no_quorum`, `timeout`, `aborted`, `no_bucket` and `invalid_value`.
+ * The result is not a snapshot, because each lock is read separately. The holders on a failed node are listed until its
+ * lease has expired. Rejects with `no_quorum`, `timeout`, `aborted`, `no_bucket` and `invalid_value`.
  */
 export function queryLocks(options: LockQueryOptions = {}): Promise<LockStatus[]> {
   return listLocks('lock', options);
 }
 
-/** The same for the locks behind leaders and singletons. */
+/** Like `queryLocks`, but for any kind of lock, such as those of leaders and singletons. */
 export async function listLocks(kind: LockKind, options: LockQueryOptions = {}): Promise<LockStatus[]> {
   const operation = 'Paxtor.query';
   assertValidOptions(operation, options, QUERY_RULES);

@@ -5,25 +5,34 @@ import type { Hold } from './hold.ts';
 import { queryLocks, type LockRequestStatus } from './query.ts';
 import { withLock } from './with-lock.ts';
 
+/** A lock has one `exclusive` holder, or any number of `shared` holders. */
 export type WebLockMode = 'exclusive' | 'shared';
 
+/** The argument of the callback of `locks.request`. */
 export interface WebLock {
   readonly name: string;
   readonly mode: WebLockMode;
 }
 
+/** The options of `locks.request`. */
 export interface WebLockOptions {
+  /** Default: `exclusive`. */
   mode?: WebLockMode;
-  /** Does not wait. The callback gets null if the lock is not free. */
+  /** With true, the request does not wait, and the callback gets null if the lock is not free. */
   ifAvailable?: boolean;
-  /** Takes the lock from its holders. Their requests reject with an AbortError, and their callbacks continue. */
+  /**
+   * With true, the lock is taken from its holders. Their requests reject with an AbortError, and their callbacks
+   * continue.
+   */
   steal?: boolean;
   /** Ends the wait. It has no effect once the callback has started. */
   signal?: AbortSignal;
 }
 
+/** The function that runs under the lock. It gets null if `ifAvailable` is set and the lock is not free. */
 export type WebLockCallback<T> = (lock: WebLock | null) => T;
 
+/** A held or pending lock request. */
 export interface WebLockInfo {
   readonly name: string;
   readonly mode: WebLockMode;
@@ -31,6 +40,7 @@ export interface WebLockInfo {
   readonly clientId: string;
 }
 
+/** The result of `locks.query`. */
 export interface WebLocksSnapshot {
   readonly held: WebLockInfo[];
   readonly pending: WebLockInfo[];
@@ -103,6 +113,7 @@ async function query(): Promise<WebLocksSnapshot> {
   };
 }
 
+/** The [Web Locks API](https://www.w3.org/TR/web-locks/) of `navigator.locks`, with the whole cluster as its scope. */
 export const locks: { readonly request: typeof request; readonly query: typeof query } = { request, query };
 
 function readOptions(given: unknown = {}): CheckedOptions {

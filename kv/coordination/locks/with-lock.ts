@@ -24,10 +24,15 @@ import { noteFunctionHold, warnIfStuck } from './function-holds.ts';
 import type { Hold, LockHold } from './hold.ts';
 import { readWithLockOptions, type WithLockOptions } from './options.ts';
 
-/** Marks functions that began during a graceful shutdown. It is unused before, as it slows promises on Node.js 20. */
+/**
+ * Marks functions that began during a graceful shutdown. It is not used earlier, because it slows promises on Node.js
+ * 20.
+ */
 const lateWork = new AsyncLocalStorage<true>();
 
-/** `H` includes null if the lock was requested with `ifAvailable`. */
+/**
+ * The function that runs under a lock. `H` is the hold, and includes null if the lock was requested with `ifAvailable`.
+ */
 export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
 
 /**
@@ -38,12 +43,15 @@ export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
  * await withLock('invoices', async ({ signal }) => sendInvoices({ signal }));
  * ```
  *
- * If the lock is lost, `signal` aborts and the call rejects with `lock_lost` when `fn` has ended, or after `leaseMs` at
- * the latest. An error that `fn` throws meanwhile is the `cause`. The lock is also lost if the calling process is
- * killed.
+ * The lock is lost if this node cannot renew its lease, or if the calling process is killed. Then `signal` aborts, and
+ * the call rejects with `lock_lost` when `fn` has ended, or after `leaseMs` at the latest. An error that `fn` throws
+ * meanwhile is the `cause`. `signal` also aborts when the node starts to shut down. If the holder's node is lost, the
+ * next caller gets the lock when that node's lease has expired.
  *
- * With `timeout`, `aborted` and `stopped`, `fn` has not run. Without a quorum the call waits, but with `ifAvailable` or
- * `steal` it rejects with `no_quorum`.
+ * If the call rejects with `timeout`, `aborted`, `stopped` or `invalid_value` before the lock is granted, `fn` does not
+ * run. Without a quorum the call waits, but with `ifAvailable` or `steal` it rejects with `no_quorum`.
+ *
+ * Leases and fencing tokens follow Burrows, "The Chubby lock service for loosely-coupled distributed systems".
  */
 export function withLock<T>(key: unknown, fn: LockedFunction<T, Hold>): Promise<T>;
 export function withLock<T>(
@@ -135,7 +143,7 @@ class LockScope {
   readonly #at: Scheduler;
   readonly #holds = new KeyMap<LockHold>();
   readonly #cleanups: (() => void)[];
-  /** Ends the wait for the locks. It is null if only the caller's signal can do that, because it is expensive. */
+  /** Ends the wait for the locks. Controllers are expensive, so it is null if the caller's signal is enough. */
   readonly #waiting: AbortController | null;
   readonly #signal: AbortSignal | undefined;
   #loss: StoreError | null = null;

@@ -27,7 +27,7 @@ export type ClientEvent = ChannelEvent | { readonly kind: 'disconnected' } | { r
 
 export interface Channel {
   readonly send: (command: Exclude<ChannelCommand, OpenChannel>) => void;
-  /** Stops the events. It does not tell the server. */
+  /** Stops the delivery of events, without notifying the server. */
   forget(): void;
 }
 
@@ -37,7 +37,7 @@ interface Opened {
 }
 
 const RECONNECT_MS = 20;
-/** The server enforces the timeouts of operations. This is added for the case that its thread is blocked. */
+/** The server enforces the timeouts of operations. The client waits this much longer, in case the server is blocked. */
 const CALL_GRACE_MS = 1000;
 
 const SERVICE_NAMES = [LOCK_SERVER, proposerName(LOCK_BUCKET), standInName(LOCK_BUCKET)];

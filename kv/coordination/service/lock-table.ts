@@ -102,7 +102,7 @@ export class LockTable {
   #isStartDue = false;
   #failures = 0;
 
-  /** It runs until `signal` aborts. */
+  /** The table runs until `signal` aborts. */
   constructor(registers: Registers, env: Env, lease: OwnLease, leases: LeaseWatcher, signal: AbortSignal) {
     this.#registers = registers;
     this.#env = env;
@@ -244,7 +244,7 @@ export class LockTable {
     this.#schedule(queue);
   };
 
-  /** The queue needs no operation now. It is dropped, or polled later. */
+  /** Called when the queue needs no operation. It drops the queue or schedules its next poll. */
   #rest(queue: LocalQueue): void {
     const hasWaiters = [...queue.requests].some(({ state }) => state === 'waiting');
     queue.isScheduled = false;
@@ -405,7 +405,7 @@ export class LockTable {
       if (request.state === 'held' && token === undefined)
         this.#finish(queue, request, { kind: 'lost', reason: 'lock_stolen' });
       if (request.state !== 'waiting' || token === null) continue;
-      // A request that was granted and stolen before this node heard of it queues again.
+      // A request that was granted and stolen before this node learned of the grant is queued again.
       request.state = token === undefined ? 'new' : 'held';
       if (token !== undefined) request.notify({ kind: 'granted', token });
     }

@@ -18,7 +18,7 @@ export interface LockRequest {
   readonly permits: number;
   readonly mode: AcquireMode;
   readonly isFenced: boolean;
-  /** It comes from a function that got its own lock during the graceful shutdown. */
+  /** Whether the request comes from a function that got its own lock during the graceful shutdown. */
   readonly isNested: boolean;
   readonly data: unknown;
   /** When the caller will stop waiting. The server does not enforce it. */
@@ -60,7 +60,7 @@ export interface HolderEvent {
 export type ChannelEvent =
   LockEvent | HolderEvent | ServiceReply | { readonly kind: 'hint'; readonly hint: ChangeHint | null };
 
-/** These concern all holds of a thread, so their cost does not depend on the number of holds. */
+/** Events that concern all holds of a thread, so that their cost does not depend on the number of holds. */
 export type LeaseEvent =
   | { readonly kind: 'renewed'; readonly leaseMs: number; readonly remainingMs: number; readonly systemMs: number }
   | { readonly kind: 'leaseLost' };
@@ -110,7 +110,7 @@ export interface ServiceReplies {
 export type ServiceReply =
   { readonly kind: 'reply'; readonly value: unknown } | { readonly kind: 'failed'; readonly error: SentError };
 
-/** A `StoreError` on its way between threads. */
+/** A `StoreError` in a form that can be sent between threads. */
 export type SentError = Pick<StoreError, 'code' | 'outcome' | 'message' | 'details'>;
 
 export function toSentError({ code, outcome, message, details }: StoreError): SentError {

@@ -23,26 +23,28 @@ export interface QueueEntry {
   readonly lease: LeaseId;
   readonly id: number;
   readonly pid: Pid;
-  /** The number of holders that it tolerates, including itself. */
+  /** The maximum number of holders that this request allows, including itself. */
   readonly permits: number;
-  /** Its writes are checked by their token, so it may be removed as soon as its lease is suspected. */
+  /**
+   * Whether the holder's writes are checked by their token. If so, it may be removed as soon as its lease is suspected.
+   */
   readonly isFenced: boolean;
-  /** The system time at which it was queued or granted. It is only displayed. */
+  /** The system time at which the request was queued or granted. It is only displayed. */
   readonly sinceMs: number;
-  /** The version at which it was granted; null while it waits. */
+  /** The version at which the request was granted; null while it waits. */
   readonly token: number | null;
   /** A leader's value or a singleton's class. */
   readonly data: unknown;
 }
 
-/** What one node wants in the queue. It can be applied again, provided that only its first new request steals. */
+/** The changes that one node makes to the queue. It is idempotent, provided that only its first new request steals. */
 export interface QueueUpdate {
   readonly lease: LeaseId | null;
   /** Entries of `lease` that are not listed here are removed. `mode` is null for a request that was queued before. */
   readonly requests: ReadonlyMap<number, { readonly entry: QueueEntry; readonly mode: AcquireMode | null }>;
   /**
    * Requests whose callers are about to time out. Unless they are granted, they go to the end of the queue. Otherwise
-   * an overloaded lock would pass from one caller that has just given up to the next, and serve none.
+   * an overloaded lock would pass from one caller that has just timed out to the next, and serve none.
    */
   readonly late?: ReadonlySet<number>;
   readonly statusOf: (lease: LeaseId) => LeaseStatus;

@@ -1,6 +1,12 @@
 /**
  * The process `Paxtor.Locks`, one per node. It renews the node's lease, queues the lock requests of all threads, and
  * gives those threads access to the registers. It runs on the system thread, so a blocked application cannot delay it.
+ *
+ * Invariants (kv/paxos/PROTOCOL.md, 10):
+ *
+ * - A grant is delivered only while the node's lease is valid, and all holds end when that lease is lost.
+ * - A request of another node is removed only if its lease has expired, by a steal, or for a fenced takeover.
+ * - Nodes coordinate only through registers. Change hints shorten waits, and polls cover hints that are lost.
  */
 import { Exit, isDown, isPid, type Pid, type TimerHandle } from '../../../runtime/index.ts';
 import {
@@ -70,7 +76,7 @@ type Phase = 'running' | 'draining' | 'finishing' | 'closed';
 const DRAIN_MS = 5000;
 const DRAIN_SINGLETONS_MS = 20_000;
 const DRAIN_POLL_MS = 5;
-/** A node that shuts down leaves these to other nodes at once. */
+/** The kinds of lock that a node refuses as soon as it starts to shut down, so that other nodes take them. */
 const ROLES: readonly LockKind[] = ['leader', 'singleton', 'cron', 'actors'];
 /** Entries of expired leases block no request, so their removal can wait until the failover is over. */
 const SWEEP_AFTER_MS = 60_000;
@@ -227,7 +233,10 @@ export class LockServer
     this.#send(client, 0, { kind: 'renewed', leaseMs, remainingMs: this.#lease.remainingMs(), systemMs });
   }
 
-  /** A blocked thread does not hear that it has lost a lock. Only the thread of an isolated process can be stopped. */
+  /**
+   * Kills a thread that is blocked and so cannot learn that it has lost a lock. This is possible only for the thread of
+   * an isolated process.
+   */
   async #killIfBlocked({ pid: client, requests }: Client): Promise<void> {
     const at = this.#at;
     if (!at.outside.isIsolated(client)) return;
@@ -338,7 +347,7 @@ export class LockServer
     }
     const remaining = this.#enterPhase('closed');
     for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
-    // A thread closes a lost hold after its time to stop. If a thread is blocked, the lease must run out instead.
+    // A thread closes a lost hold after its time to stop. If a thread is blocked, the lease must expire instead.
     await this.#untilReleased(remaining, () => 3 * this.#lease.times.stopMs);
     const released = remaining.some(({ state }) => state === 'held') ? null : this.#lease.release();
     this.#lease.close();

@@ -60,7 +60,8 @@ export class ThreadLease {
   }
 
   /**
-   * If this thread was blocked, its timer runs before it has read the renewals that came meanwhile. So it waits again.
+   * Sets the timer for the deadline. After this thread was blocked, the timer fires before the thread has read the
+   * renewals that arrived meanwhile, so it waits briefly again before the holds are lost.
    */
   #armTimer(): void {
     const env = this.#env;

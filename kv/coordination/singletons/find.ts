@@ -93,7 +93,7 @@ export async function moveSingleton(self: Self, ref: SingletonRef, mayRepeat = t
   }
   lookupsAt.get(at)?.delete(ref.lockKey);
   const pid = await findSingleton(at, ref);
-  // A standby on the same node may have been next in the queue. It is the last one after another move.
+  // A standby on the same node may have been next in the queue. A second move sends it to the end of the queue.
   return mayRepeat && pid.node === holder?.pid.node ? moveSingleton(self, ref, false) : pid;
 }
 
@@ -143,7 +143,7 @@ function startLookup(at: Scheduler, ref: SingletonRef, lookups: Map<RegisterKey,
       }
     });
   });
-  // Only casts may be waiting for it.
+  // The rejection may be unhandled if only casts are waiting for the lookup.
   done.catch(() => undefined);
   const lookup: Lookup = { done, location: null, waiting: 0 };
   lookups.set(ref.lockKey, lookup);
@@ -233,12 +233,12 @@ class Locator {
   }
 }
 
-/** Without the fields that cannot be sent to another thread. */
+/** Returns the job without the fields that cannot be sent to another thread. */
 export function jobOf({ key, start, shutdown, classId, sent, idleMs, isPinned }: SingletonRef): SingletonJob {
   return { key, start, shutdown, classId, sent, idleMs, isPinned };
 }
 
-/** Waits for a quorum until the deadline. */
+/** Reads the holder of the singleton's lock, and waits for a quorum until the deadline. */
 async function holderWithin(self: Self, ref: SingletonRef, deadlineMs: number): Promise<QueueEntry | null> {
   const at = innerOf(self).scheduler;
   for (; at.env.now() < deadlineMs; await sleepInProcess(self, RETRY_MS_MAX / 10)) {

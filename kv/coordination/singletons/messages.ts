@@ -21,7 +21,7 @@ export const AGAIN: Atom = nameAtom('again');
 export const OK: Atom = nameAtom('ok');
 export const ERROR: Atom = nameAtom('error');
 
-/** A start in the form that other nodes understand. */
+/** The `start` of a child spec, in a form that can be sent to other nodes. */
 export interface SentStart {
   readonly module: string;
   readonly exported: string;

@@ -24,7 +24,7 @@ type NamesCall = Call<OfferRequest, Offer | null> | Call<StartRequest, Pid | nul
 export class NamesServer extends StoreServer<null, NamesCall, never, null> {
   protected override readonly asks: Shape = isNamesRequest;
   protected override readonly tells: Shape = () => false;
-  /** By class. */
+  /** The time of this node's first offer, by class. */
   readonly #firstOfferMs = new Map<string, number>();
 
   protected override begin(): InitResult<null> {

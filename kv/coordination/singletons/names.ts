@@ -42,6 +42,7 @@ import { findHold } from './running.ts';
 import { readSingletonSpec, type SingletonSpec } from './spec.ts';
 import { standBy, standByForever } from './standby.ts';
 
+/** The options of `Paxtor.childSpec`: fields of the resulting child spec, and `classId` as in `SingletonOptions`. */
 export type SingletonChildOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>> &
   Pick<SingletonOptions, 'classId'>;
 
@@ -200,8 +201,9 @@ export function move(given: ViaName): Promise<Pid> {
 }
 
 /**
- * A singleton that always runs, as a child for the supervision tree of every node. One node runs it, and the others are
- * standbys. If it exits, its supervisor restarts the child as a standby. A lost lock does not count as a failure.
+ * Returns the child spec of a singleton that always runs. Add it to the supervision tree of every node: one node runs
+ * the singleton, and the others are standbys. If the singleton exits, its supervisor restarts the child as a standby. A
+ * lost lock does not count as a failure.
  *
  * ```ts
  * const children = [Paxtor.childSpec('reports', Reporter)];
@@ -220,8 +222,8 @@ export function childSpec(
 }
 
 /**
- * The hold of the singleton that the calling process is, or is supervised by on the same thread. Its `token` increases
- * with each start of the singleton. It is undefined in any other process.
+ * Returns the lock of the calling singleton. It also works in a process that a singleton supervises on the same thread,
+ * and returns undefined elsewhere. The lock's `token` increases with each start of the singleton.
  *
  * ```ts
  * const { token } = Paxtor.hold() as Hold;

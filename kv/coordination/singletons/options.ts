@@ -1,4 +1,4 @@
-/** The options of singletons. An invalid option is an `invalid_value` that names it. */
+/** The options of singletons. An invalid option causes an `invalid_value` error that names it. */
 import {
   assertValidOptions,
   BOOLEAN,
@@ -10,11 +10,19 @@ import {
 import { isText } from '../../common/shape.ts';
 import type { SingletonPlacement } from './placement.ts';
 
+/** The options of `Paxtor.name`. */
 export interface SingletonOptions {
-  /** Keeps the singleton running without a call. Every node that sets this is a standby, and one of them runs it. */
+  /**
+   * Keeps the singleton running without a call. Every node that sets this option is a standby, and one of them runs the
+   * singleton. Default: false.
+   */
   readonly eager?: boolean;
+  /** Chooses the node that starts the singleton. Default: the less loaded of two random nodes. */
   readonly placement?: SingletonPlacement;
-  /** A server stops after this long without a call or cast, and the next one starts it again. Default: never. */
+  /**
+   * Stops a server after this many milliseconds without a call or cast. The next call or cast starts it again. Default:
+   * never.
+   */
   readonly idleMs?: number;
   /** How long a call waits for the singleton to run. Default: 10,000 ms. */
   readonly timeoutMs?: number;

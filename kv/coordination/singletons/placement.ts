@@ -19,10 +19,14 @@ import {
 import type { SingletonJob } from './spec.ts';
 
 /**
- * `local` is the node of the first caller. `hash` is the same node for a key as long as the same nodes can run it. A
- * function chooses among the names of those nodes. By default, two random nodes are asked, and the one with fewer
- * singletons is chosen. A node that does not answer within a second is left out. Only singletons with the default
- * placement are rebalanced when a node joins.
+ * Chooses the node that starts a singleton.
+ *
+ * - `local` chooses the node of the first caller.
+ * - `hash` chooses the same node for a key, as long as the same nodes can run the singleton.
+ * - A function gets the names of those nodes, and returns one of them.
+ *
+ * By default, two random nodes are asked, and the node with fewer singletons is chosen. A node that does not answer
+ * within a second is left out. Only singletons with the default placement are rebalanced when a node joins.
  */
 export type SingletonPlacement =
   'local' | 'hash' | ((nodes: readonly string[], key: unknown) => string | Promise<string>);

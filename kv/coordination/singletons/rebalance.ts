@@ -24,7 +24,7 @@ export class Rebalancer {
   readonly #warned = new Set<string>();
   #movesLeft = 0;
 
-  /** It moves the singletons on the thread of `owner`, until that process exits. */
+  /** The rebalancer moves the singletons on the thread of `owner`, until that process exits. */
   constructor(owner: Self) {
     this.#owner = owner;
     this.#at = innerOf(owner).scheduler;
@@ -77,7 +77,7 @@ export class Rebalancer {
     }
   }
 
-  /** A move would kill a singleton whose running call outlasts its shutdown time. */
+  /** Only idle singletons move, because a move kills a singleton whose running call outlasts its shutdown time. */
   #isIdle({ pid }: RunningSingleton): boolean {
     const process = pid === null ? undefined : this.#at.find(pid);
     return process !== undefined && (process.server?.pendingCallback ?? null) === null;

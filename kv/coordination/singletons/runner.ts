@@ -46,7 +46,7 @@ const IGNORE: Atom = nameAtom('ignore');
 /** The exit reason of a runner that leaves the singleton to another node. */
 const MOVED: Atom = nameAtom('moved');
 
-/** How long a runner that was started for a caller waits for that caller's question, and then for the lock. */
+/** How long an `onDemand` runner waits for its caller's `WHERE` request, and then for the lock. */
 const ON_DEMAND_MS = 5000;
 /** How long a retiring server continues with its mailbox. The remaining calls go to its successor. */
 const BACKLOG_MS = 1000;
@@ -87,7 +87,7 @@ export function isHandedOn(reason: unknown): boolean {
 export async function runSingleton(self: Self, job: SingletonJob, role: RunnerRole): Promise<void> {
   markInternal(self);
   if (role === 'onDemand') {
-    // The caller must learn why a start has failed, so the start waits for its question.
+    // The caller must learn why a start has failed, so the start waits for the caller's request.
     const question = await self.receive(isWhere, { timeoutMs: ON_DEMAND_MS, otherwise: null });
     if (question === null) return;
     self.send(self.pid, question);
@@ -131,7 +131,7 @@ class Runner {
     const failure = started.kind === 'error' ? started.reason : IGNORE;
     const reason = started.kind === 'ok' ? await this.#serve((running.pid = started.pid), hold) : failure;
     await this.#tree.killOrphans();
-    // The lock is free before any caller hears of the end, so that the next call can start the singleton again.
+    // The lock is released before any caller learns of the exit, so that the next call can start the singleton again.
     hold.abandon();
     await hold.release();
     this.#answerAll(started.kind === 'ok' ? AGAIN : tuple2(ERROR, failure));

@@ -10,7 +10,7 @@ export interface RunningSingleton {
   readonly startedMs: number;
   readonly runner: Pid;
   readonly hold: Hold;
-  /** Null while it starts. */
+  /** Null while the singleton is starting. */
   pid: Pid | null;
 }
 
@@ -36,12 +36,14 @@ export function addRunning(at: Scheduler, singleton: RunningSingleton): () => vo
   return () => void running.delete(singleton.runner.key);
 }
 
-/** In the order of their starts. */
+/** Returns the singletons on this thread, in the order in which they started. */
 export function runningOn(at: Scheduler): ReadonlyMap<string, RunningSingleton> {
   return runningAt.get(at) ?? new Map();
 }
 
-/** The hold of the singleton that a process is, or is supervised by. It follows links through supervisors. */
+/**
+ * Returns the hold of the singleton that is, or supervises, the process `from`. It follows links through supervisors.
+ */
 export function findHold(at: Scheduler, from: Pid, seen: Set<string> = new Set()): Hold | undefined {
   for (const { pid, active } of at.find(from)?.links?.values() ?? []) {
     if (!active || seen.has(pid.key)) continue;

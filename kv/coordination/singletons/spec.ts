@@ -11,7 +11,7 @@ import { accepted, invalid } from '../../key.ts';
 import { coordinationError } from '../error-messages.ts';
 import { singletonKey, type SentStart } from './messages.ts';
 
-/** A class, a child spec, or only the `start` of a child spec. */
+/** Describes how to start a singleton: a class, a child spec, or only the `start` of a child spec. */
 export type SingletonSpec = RunnableClass | ChildSpec | Start;
 
 /** Everything that a runner needs. */
@@ -21,10 +21,10 @@ export interface SingletonJob {
   readonly shutdown: Shutdown;
   /** Identifies the code, so that callers notice when a key is used for two classes. Null for a function. */
   readonly classId: string | null;
-  /** Null if other nodes cannot start it. */
+  /** Null if other nodes cannot start the singleton. */
   readonly sent: SentStart | null;
   readonly idleMs: number | null;
-  /** Rebalancing does not move it. */
+  /** Whether the singleton is exempt from rebalancing. */
   readonly isPinned: boolean;
 }
 
@@ -72,7 +72,7 @@ function toSent(operation: string, start: NamedStart, classId: string): SentStar
 function registerClass(operation: string, classId: string, server: RunnableClass): void {
   const known = classes.get(classId);
   if (known !== undefined && known !== server) {
-    // Next.js and test runners evaluate modules again without a restart. The newest class counts then.
+    // Next.js and test runners evaluate modules again without a restart. The newest class is used then.
     const isReloaded = ['development', 'test'].includes(process.env['NODE_ENV'] ?? '') && !replaced.has(server);
     if (!isReloaded) throw coordinationError('singleton_class_twice', 'not-applied', { operation, classId });
     replaced.add(known);
@@ -80,7 +80,9 @@ function registerClass(operation: string, classId: string, server: RunnableClass
   classes.set(classId, server);
 }
 
-/** The code that another node has named, if this thread may start it. No module is loaded for it. */
+/**
+ * Resolves the code that another node has named, or returns null if this thread may not start it. It loads no module.
+ */
 export function findStart(
   at: Scheduler,
   { module, exported }: Pick<SentStart, 'module' | 'exported'>,
@@ -92,7 +94,7 @@ export function findStart(
   return registered === undefined ? null : { server: { name: exported, runIn: registered as RunnableClass['runIn'] } };
 }
 
-/** Returns null if this thread may not start it, or if its arguments would name modules to load. */
+/** Returns null if this thread may not start the code, or if the arguments would name modules to load. */
 export function startFromSent(at: Scheduler, sent: SentStart): Start | null {
   const start = findStart(at, sent);
   if (start === null) return null;

@@ -9,7 +9,10 @@ import type { SingletonJob } from './spec.ts';
 const RESTART_MS_MIN = 10;
 const RESTART_MS_MAX = 10_000;
 
-/** Exits as the singleton does. After a move or a lost lock it waits again, so its supervisor sees no failure. */
+/**
+ * Runs a standby, which exits when the singleton does. After a move or a lost lock it waits for the lock again, so its
+ * supervisor sees no failure.
+ */
 export async function standBy(self: Self, job: SingletonJob): Promise<void> {
   self.trapExit(true);
   markInternal(self);
@@ -21,7 +24,7 @@ export async function standBy(self: Self, job: SingletonJob): Promise<void> {
   }
 }
 
-/** For an eager singleton, which has no supervisor. It is restarted with exponential backoff. */
+/** Runs the standby of an eager singleton, which has no supervisor, and restarts it with exponential backoff. */
 export async function standByForever(self: Self, job: SingletonJob): Promise<void> {
   self.trapExit(true);
   markInternal(self);

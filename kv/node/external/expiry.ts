@@ -1,6 +1,7 @@
 /**
- * Erases ended keys that no request touches. Reading a key erases it if its lifetime has ended (keys.ts), so this file
- * only decides when to read: when a process of this node exits, when a watched key is due, and in a periodic sweep.
+ * Erases expired keys that no request touches. Reading a key erases it if its lifetime has ended (keys.ts), so this
+ * file only decides when to read: when a process of this node exits, when a watched key is due, and in a periodic
+ * sweep.
  */
 import { isPid, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
 import { onAbort } from '../../../runtime/internal.ts';
@@ -35,7 +36,7 @@ export class Expiry {
   /** The keys with a lifetime that a watch on this node selects. */
   readonly #watched = new KeyMap<{ readonly lease: string | null; readonly timer: TimerHandle | null }>();
 
-  /** It runs until `self` exits. */
+  /** The expiry runs until `self` exits. */
   constructor(
     self: Self,
     shared: Needs<'bucket' | 'env' | 'learner' | 'sweepTimes'>,
@@ -59,7 +60,9 @@ export class Expiry {
     void this.#sweepForever();
   }
 
-  /** Monitors the process of this node that the key is bound to. A hint may be too old to serve as `stored`. */
+  /**
+   * Monitors the process of this node that the key is bound to. `stored` must not come from a hint, which may be stale.
+   */
   followOwner(key: Key, stored: StoredCell | null): void {
     const pid = stored?.cell.bind?.pid;
     if (!this.#self.signal.aborted) this.#setOwner(key, pid?.node === this.#self.node ? pid : null);

@@ -7,7 +7,7 @@ import { asStoreError } from '../../errors.ts';
 
 interface Instance {
   readonly node: string;
-  /** The hint of a lease's end may be lost, so an instance also counts as gone when it has been silent until then. */
+  /** When the instance counts as gone unless it renews its lease. The hint about the end of its lease may be lost. */
   readonly untilMs: number;
   readonly wasLinked: boolean;
 }
@@ -17,7 +17,7 @@ export class Instances {
   readonly #byLease = new Map<LeaseId, Instance>();
   readonly #endListeners = new Set<(lease: LeaseId) => void>();
 
-  /** It runs until `self` exits. */
+  /** The instances are tracked until `self` exits. */
   constructor(self: Self, registers: Registers) {
     const at = (this.#at = innerOf(self).scheduler);
     onAbort(

@@ -1,9 +1,12 @@
 /**
  * The keys of one bucket in a backend. An operation is one change of a register, with the same rules as in Paxos.
  *
- * No server watches lifetimes there, so the node that finds an ended key writes its tombstone. It does so before it
- * reports the key as missing. Otherwise: one node finds the TTL over, a second node with a slower clock renews the key,
- * and the key is back without having been created.
+ * No server watches lifetimes there, so the node that finds an expired key writes its tombstone. It does so before it
+ * reports the key as missing. Otherwise:
+ *
+ * 1. One node finds that the TTL has passed, and reports the key as missing.
+ * 2. A second node with a slower clock renews the key.
+ * 3. The key exists again, although no request has created it.
  */
 import type { Env, Pid } from '../../../runtime/index.ts';
 import { KEEP, type RegisterKey, type Versioned } from '../../backends/registers.ts';
@@ -43,7 +46,9 @@ export interface KeysPage {
   readonly cursor: string | null;
 }
 
-/** What a request has found out so far. A change function is synchronous, so it cannot ask for these itself. */
+/**
+ * The facts about leases that a request has fetched so far. A change function is synchronous, so it cannot fetch them.
+ */
 interface Knowledge {
   readonly isLive: Map<string, boolean>;
   ownLease: string | null;
@@ -96,7 +101,7 @@ export class ExternalKeys {
     return (await this.apply({ key, change: readChange, deadlineMs, ...(exited && { exited }) })).stored;
   }
 
-  /** The selected keys, including tombstones. Keys whose lifetime has ended are erased on the way. */
+  /** Reads one page of the selected keys, including tombstones. It erases the keys whose lifetime has ended. */
   async page(selector: Selector | null, cursor: string): Promise<KeysPage> {
     const page = await this.#store.backend.page(bucketPrefix(this.#bucket, selector), cursor);
     const selects = selector === null ? () => true : selectsOf(selector);

@@ -163,7 +163,7 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
       change: kind === 'read' ? readChange : unlessCancelled,
     });
     const cell = stored?.cell ?? null;
-    // A claim tells by this ballot whether it has created the key.
+    // A claim uses this ballot to determine whether it has created the key.
     if (isWritten && cell !== null) operation.ballot = cell.created;
     return hasRun || isWritten ? { kind: 'ok', result, cell } : { kind: 'no_quorum' };
   }

@@ -1,6 +1,12 @@
 /**
- * The cluster service of a node in Postgres or Redis mode. It owns the connections to the backend, and answers for the
- * node's status as the membership does in Paxos mode. These nodes have no votes, so they need no membership.
+ * The cluster service of a node in Postgres or Redis mode. It owns the connections to the backend, and reports the
+ * node's status as the membership service does in Paxos mode. These nodes have no votes, so they need no membership.
+ *
+ * Invariants:
+ *
+ * - Every operation on a key is one change of one register, and an expired key is erased before it is reported as
+ *   missing (keys.ts).
+ * - After the backend has lost data, the node ends all of its holds and takes no lease for `leaseMs`.
  */
 import { Exit, isDown, isPid, type Atom } from '../../../runtime/index.ts';
 import {
@@ -162,7 +168,10 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     }
   }
 
-  /** The first instance of a namespace chooses the cookie. Until then, this node has one that no other node knows. */
+  /**
+   * Sets the node's cookie to the one in the backend, which the first instance of a namespace chooses. Until then, the
+   * node has a random cookie.
+   */
   async #adoptCookie(timeoutMs: number): Promise<void> {
     const { env, outside, nodeName } = this.#at;
     const { backend, hasCookie } = this.#args.external;
@@ -186,7 +195,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
   }
 
   /**
-   * The lock server restarts, which ends all holds and drops what it knew. The backend may have forgotten a lock whose
+   * Restarts the lock server, which ends all holds and drops its cached state. The backend may have lost a lock whose
    * holder has not noticed yet, so the next server waits until that holder's lease would have expired.
    */
   #onDataLost(): void {
@@ -198,7 +207,7 @@ export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast,
     if (server !== undefined) self.exit(server, Exit.shutdown);
     this.#log({ code: 'backend_data_lost', backend: external.backend.kind, leaseMs });
     for (const bucket of this.#store.buckets) this.#subscribers.publish({ kind: 'dataLost', bucket });
-    // This fails only if the backend goes back once more, which repeats it.
+    // This fails only if the backend loses data again, in which case this method is called again.
     this.#adoptCookie(Infinity).catch(() => undefined);
   }
 

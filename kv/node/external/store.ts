@@ -1,4 +1,4 @@
-/** What the cluster service of a node in Postgres or Redis mode shares with its buckets and its lock server. */
+/** The state that the cluster service shares with the buckets and the lock server in Postgres and Redis mode. */
 import type { Pid, Self } from '../../../runtime/index.ts';
 import { innerOf, type Scheduler } from '../../../runtime/internal.ts';
 import type { Backend } from '../../backends/backend.ts';
@@ -45,7 +45,7 @@ export class ExternalStore {
     }
   }
 
-  /** A linearizable read. Rejects with a `StoreError`. */
+  /** Checks the lease with a linearizable read. Rejects with a `StoreError`. */
   async isLeaseLive(lease: LeaseId, timeoutMs: number): Promise<boolean> {
     return (await this.backend.read(leaseKey(lease), { timeoutMs })) !== null;
   }

@@ -33,7 +33,7 @@ export function fromRegisterKey(prefix: RegisterKey, registerKey: RegisterKey): 
   return registerKey.slice(headAt, -1) + registerKey.slice(prefix.length, headAt);
 }
 
-/** The value of the register for the cell that `draft` makes of `before`. */
+/** Returns the register value for the cell that results from applying `draft` to `before`. */
 export function encodeCell(draft: Draft, before: Cell | null, lease: string | null, systemMs: number): unknown {
   // A watch needs the previous change to tell whether it has missed one. Nothing needs more of the history.
   const history = before === null ? [PENDING] : [PENDING, newestChange(before)];

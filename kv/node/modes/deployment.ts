@@ -8,20 +8,20 @@ import type { Finder } from '../discovery.ts';
 import type { NodeLogEvent } from '../log-messages.ts';
 
 export interface Deployment {
-  /** These override the options that the application gave. */
+  /** The node options that override those of the application. */
   readonly node: NodeOptions & { readonly name: string };
   readonly store: StoreOptions;
   /** Looks for other nodes while this node runs. */
   readonly finder: Finder | null;
-  /** These are logged before the node starts. */
+  /** The warnings to log before the node starts. */
   readonly warnings: readonly NodeLogEvent[];
-  /** Another program may take such a port before the node listens on it. The start is then planned again. */
+  /** Whether the port was chosen at random. If another OS process takes it first, the start is planned again. */
   readonly hasRandomPort?: boolean;
   /** Plans what to start instead if another node has this name or its port. */
   readonly ifTaken?: () => Promise<Deployment>;
 }
 
-/** A name that no other node has had. It contains `port`, or else a port that is free at this moment. */
+/** Returns a name that no other node has had. It contains `port`, or else a port that is free at this moment. */
 export async function uniqueName(host: string, port = 0, machineTag?: string): Promise<string> {
   const id = (machineTag === undefined ? '' : `${machineTag}_`) + randomId(realEnv, 4);
   return nameOfAddress({ host, port: port || (await probePort({ host: '127.0.0.1', port: 0 })) }, id);

@@ -1,4 +1,4 @@
-/** Postgres and Redis mode: the instances keep no state, and agree through servers that they share. */
+/** Postgres and Redis mode: the instances keep no state, and coordinate through servers that they share. */
 import { networkInterfaces } from 'node:os';
 import type { NodeOptions } from '../../../runtime/index.ts';
 import {
@@ -16,10 +16,10 @@ import { readLeaseMs } from '../coordination.ts';
 import type { QuorateOptions } from '../quorate-options.ts';
 import { uniqueName, type Deployment } from './deployment.ts';
 
-/** Long enough for a restart or a failover of a managed database. */
+/** The default lease duration. For Postgres it is long enough for a restart or a failover of a managed database. */
 const LEASE_MS = { postgres: 15_000, redis: undefined };
 const UNSUPPORTED = ['clusterSize', 'bootstrap', 'replaceAfterMs', 'dataDir', 'storage'] as const;
-/** Such a name needs no quoting in SQL. */
+/** The valid namespaces. They need no quoting in SQL. */
 const NAMESPACE = /^[\w.:-]{1,100}$/;
 
 export async function planExternal(options: QuorateOptions): Promise<Deployment> {

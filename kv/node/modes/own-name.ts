@@ -1,4 +1,4 @@
-/** Works out the name of a node that has `peers` and no `name`. */
+/** Determines the name of a node that has `peers` and no `name`. */
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -24,10 +24,10 @@ import { nodeError } from '../error-messages.ts';
 const DNS_WAIT_MS = 10_000;
 const RETRY_MS = 250;
 
-/** What this module asks the operating system. */
+/** The queries that this module makes to the operating system. */
 export interface Host {
   name(): string;
-  /** Without loopback and link-local addresses. */
+  /** The addresses of this machine, without loopback and link-local addresses. */
   addresses(): readonly string[];
   resolve(host: string): Promise<readonly string[]>;
   /** The local address from which `address` is reached. */
@@ -69,8 +69,8 @@ interface Question {
 }
 
 /**
- * Resolves to the entries of `peers` that may be this node, of which it takes the first that is free. A node that is
- * not among them gets a name from its address. Rejects with `badarg`.
+ * Resolves to the entries of `peers` that may be this node. The node takes the first name that is free. A node that is
+ * not among the peers gets a name from its address. Rejects with `badarg`.
  */
 export async function ownNames(
   question: Question,

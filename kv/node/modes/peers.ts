@@ -22,7 +22,7 @@ export async function planPeers(options: QuorateOptions): Promise<Deployment> {
   return plan(await possibleNames(options));
 }
 
-/** The node takes the first of these names that is free. Rejects with `badarg`. */
+/** Resolves to the candidate names of this node, which takes the first that is free. Rejects with `badarg`. */
 export async function possibleNames({ name, peers, listen = {} }: Naming): Promise<string[]> {
   if (name !== undefined) return [peerName(name) ?? name];
   const names = await ownNames({
@@ -45,7 +45,7 @@ async function seemsFree(name: string): Promise<boolean> {
   return address === null || (await probePort(address).catch(() => null)) !== null;
 }
 
-/** The node names in a list, or the function that looks them up. An entry without a port has that of this node. */
+/** Returns the node names in `peers`, or the function that looks them up. The default port is that of this node. */
 export function readPeers({ name, peers, listen }: Naming): readonly string[] | Finder {
   const port = addressInName(name ?? '')?.port ?? (listen?.port || DEFAULT_PORT);
   return isDiscovery(peers) ? finderOf(peers, { name, port }) : peerNames(peers, port);
