@@ -3,9 +3,15 @@ import { storeErrorFactory, type StoreError, type StoreErrorFactory } from '../e
 
 export const COORDINATION_ERRORS = {
   // Waiting for a lock
-  lock_wait_timeout: ['timeout', '<operation>: timed out waiting for <name>. It is held, or there is no quorum.'],
-  lock_wait_aborted: ['aborted', '<operation>: the wait for <name> was aborted.'],
-  lock_queue_full: ['overloaded', 'The queue of <name> has reached 1 MiB. Use fewer holders or smaller leader values.'],
+  lock_wait_timeout: [
+    'timeout',
+    '<operation>: timed out waiting for the lock on <name>. It is held, or there is no quorum.',
+  ],
+  lock_wait_aborted: ['aborted', '<operation>: the wait for the lock on <name> was aborted.'],
+  lock_queue_full: [
+    'overloaded',
+    'The queue of the lock on <name> has reached 1 MiB. Use fewer holders or smaller leader values.',
+  ],
   lock_outside_process: [
     'no_process',
     'Paxtor.lock must be called by a process, which then holds the lock. Use withLock(key, fn) elsewhere.',
@@ -18,7 +24,7 @@ export const COORDINATION_ERRORS = {
     'invalid_value',
     "Paxtor.lock: this process has requested <name> with takeover: 'fenced'. Pass the same option here.",
   ],
-  node_stopping: ['stopped', 'This node is shutting down and does not grant <name>.'],
+  node_stopping: ['stopped', 'This node is shutting down and does not grant the lock on <name>.'],
   lock_service_ended: ['stopped', 'The lock service of this node has ended.'],
   no_lock_service: ['no_bucket', 'This node has no lock service. It has stopped, or it was started with locks: false.'],
   lock_service_timeout: [

@@ -77,7 +77,7 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   cron_job_stuck: warn(
     (f) =>
-      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can hold up later ticks. Unless that node was lost, set the option timeoutMs and do not block the event loop.`,
+      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can delay later ticks. Unless that node was lost, set the option timeoutMs and do not block the event loop.`,
   ),
   cron_run_died: error(
     (f) => `The job of tick ${f.tick} did not finish, because ${f.runner} stopped, crashed or lost its lease.`,

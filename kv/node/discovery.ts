@@ -102,10 +102,10 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
   const fail = (error: unknown): void => {
     const detail = stringOf(error);
     if (failure === null) log({ code: 'discovery_failed', detail });
-    failure = `nodes cannot be looked for: ${detail}`;
+    failure = `the lookup of peers failed: ${detail}`;
   };
   const tellAndPause = (by: Self): Promise<void> => {
-    const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of peers finds no other node' : null;
+    const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of peers found no other node' : null;
     // An unchanged result is sent too, because the cluster service may have restarted.
     castTo(by, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
     return pause(env, AGAIN_MS, by.signal);
@@ -134,6 +134,6 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
 
 async function answerOf(find: Finder, env: Env, signal: AbortSignal): Promise<readonly string[]> {
   const names = await within(find(), env, ANSWER_MS, signal);
-  if (names === null) throw new Error(`no list of names within ${ANSWER_MS} ms`);
+  if (names === null) throw new Error(`the lookup returned no list of names within ${ANSWER_MS} ms`);
   return names;
 }

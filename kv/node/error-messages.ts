@@ -6,7 +6,7 @@ export const NODE_ERRORS = {
   // Options and environment variables
   own_name_unknown: [
     'badarg',
-    'startQuorate: the node cannot work out its name, because <why>. Set name or QUORATE_NAME to the address at which the other nodes reach it, such as 10.0.0.1:4370.',
+    'startQuorate: the node cannot determine its name, because <why>. Set name or QUORATE_NAME to the address at which the other nodes reach it, such as 10.0.0.1:4370.',
   ],
   missing_cookie: [
     'badarg',

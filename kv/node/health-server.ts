@@ -51,7 +51,7 @@ async function answer(
   const health = probed.health();
   const probe = path.slice(1);
   if (probe !== 'live' && probe !== 'started' && probe !== 'ready')
-    return write(404, 'text/plain', 'there are /live, /started, /ready and /metrics\n');
+    return write(404, 'text/plain', 'Not found. The paths are /live, /started, /ready and /metrics.\n');
   return write(health[probe] ? 200 : 503, 'application/json', `${JSON.stringify(health)}\n`);
 }
 

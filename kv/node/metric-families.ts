@@ -58,31 +58,39 @@ function labelText(text: string): string {
 }
 
 function clusterFamilies(cluster: ClusterStatus | null): Family[] {
-  const members = new Family('members', 'gauge', 'Members of the cluster by state');
+  const members = new Family('members', 'gauge', 'Number of cluster members, by state');
   for (const state of ['voting', 'catching_up', 'failed', 'missing'] as const)
     members.add(membersIn(cluster?.configuration ?? null, state).length, { state });
   return [
-    new Family('quorum', 'gauge', '1 when enough members vote, in the cluster and in the buckets of startQuorate').add(
+    new Family('quorum', 'gauge', '1 if the cluster and the buckets of this node have a quorum, else 0').add(
       cluster !== null && isAnswered(cluster) ? 1 : 0,
     ),
-    new Family('connected_members', 'gauge', 'Members that are connected, this node included').add(
+    new Family('connected_members', 'gauge', 'Number of connected members, including this node').add(
       cluster?.connected ?? 0,
     ),
-    new Family('cluster_size', 'gauge', 'Members that the cluster is meant to have').add(cluster?.clusterSize ?? 0),
+    new Family('cluster_size', 'gauge', 'Agreed number of voters').add(cluster?.clusterSize ?? 0),
     members,
   ];
 }
 
 function bucketFamilies(buckets: readonly BucketMetrics[]): Family[] {
-  const durations = new Family('operation_seconds', 'histogram', 'Time that operations took, by kind and outcome');
+  const durations = new Family('operation_seconds', 'histogram', 'Latency of store operations, by kind and outcome');
   const attempts = new Family(
     'operation_attempts_total',
     'counter',
-    'Rounds of Paxos; more than operations: conflicts',
+    'Paxos attempts; more attempts than operations indicate conflicts',
   );
-  const keys = new Family('keys', 'gauge', 'Entries that the member on this node holds, with tombstones');
-  const tombstones = new Family('tombstones', 'gauge', 'Entries of keys that ended and are not forgotten yet');
-  const roundTrip = new Family('round_trip_seconds', 'gauge', 'Of a message to the other members, a moving average');
+  const keys = new Family('keys', 'gauge', 'Number of keys stored on this node, including tombstones');
+  const tombstones = new Family(
+    'tombstones',
+    'gauge',
+    'Number of deleted or expired keys that await garbage collection',
+  );
+  const roundTrip = new Family(
+    'round_trip_seconds',
+    'gauge',
+    'Moving average of the round-trip time to the other members',
+  );
   for (const { bucket, operations, ...own } of buckets) {
     keys.add(own.keys, { bucket });
     tombstones.add(own.tombstones, { bucket });
@@ -103,16 +111,16 @@ function bucketFamilies(buckets: readonly BucketMetrics[]): Family[] {
 }
 
 function threadFamilies(threads: readonly ThreadStats[]): Family[] {
-  const processes = new Family('processes', 'gauge', 'Processes that run');
-  const mailbox = new Family('mailbox_messages_max', 'gauge', 'Messages in the fullest mailbox');
-  const exits = new Family('process_exits_total', 'counter', 'Processes that ended, by how');
+  const processes = new Family('processes', 'gauge', 'Number of running processes');
+  const mailbox = new Family('mailbox_messages_max', 'gauge', 'Number of messages in the largest mailbox');
+  const exits = new Family('process_exits_total', 'counter', 'Number of process exits, by kind of exit');
   const heap = new Family('heap_used_bytes', 'gauge', 'JavaScript heap in use');
   const busy = new Family(
     'thread_busy_seconds_total',
     'counter',
-    'Time for which the thread worked rather than waited',
+    'Time that the thread has spent working instead of idle',
   );
-  const delay = new Family('loop_delay_seconds', 'gauge', 'Longest delay of the event loop since the last scrape');
+  const delay = new Family('loop_delay_seconds', 'gauge', 'Longest event loop delay since the last scrape');
   for (const { thread, ...own } of threads) {
     delay.add(own.loopDelayMs / 1000, { thread });
     processes.add(own.processes, { thread });
@@ -125,8 +133,12 @@ function threadFamilies(threads: readonly ThreadStats[]): Family[] {
 }
 
 function peerFamilies(peers: readonly PeerMetrics[]): Family[] {
-  const queued = new Family('peer_queued_bytes', 'gauge', 'What waits to be sent to a node');
-  const roundTrip = new Family('peer_round_trip_seconds', 'gauge', 'How long a node took to answer; +Inf: over 1 s');
+  const queued = new Family('peer_queued_bytes', 'gauge', 'Bytes waiting to be sent to a node');
+  const roundTrip = new Family(
+    'peer_round_trip_seconds',
+    'gauge',
+    'Round-trip time to a node, or +Inf if it is over 1 s',
+  );
   for (const { node, queuedBytes, roundTripMs } of peers) {
     queued.add(queuedBytes, { node });
     roundTrip.add(roundTripMs === null ? Infinity : roundTripMs / 1000, { node });
