@@ -136,7 +136,7 @@ export class StoreKeeper {
       await drainLocks(this.#node.scheduler);
       await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#log));
     } catch (error) {
-      // These processes are killed if the node is stopped meanwhile.
+      // The processes behind these calls are killed if the node is stopped meanwhile, which is not an error.
       if (!this.#node.isStopping) throw error;
     } finally {
       watchdog.cancel();

@@ -19,7 +19,7 @@ export interface ScheduledRun {
   readonly tick: string;
   /** The time for which the tick was scheduled. */
   readonly plannedAt: Date;
-  /** Starts at 1, and increases when the tick runs again. */
+  /** The number of this attempt. It starts at 1, and increases when the tick runs again. */
   readonly attempt: number;
   /** Aborts when the node stops, the lock is lost, `timeoutMs` has passed, or the next tick replaces this run. */
   readonly signal: AbortSignal;

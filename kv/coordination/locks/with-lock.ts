@@ -198,7 +198,7 @@ class LockScope {
     if (loss === null && outcome !== null)
       return 'value' in outcome ? outcome.value : Promise.reject(outcome.error as Error);
     const [hold] = [...this.#holds.values()] as [LockHold];
-    // During a graceful shutdown the function has already had its time.
+    // A graceful shutdown has already waited for the function, so it gets no further time.
     outcome ??= await within(
       work,
       this.#at.env,
