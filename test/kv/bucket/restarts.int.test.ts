@@ -86,7 +86,7 @@ async function startedThree(cluster: InsideCluster): Promise<[Quorate, Quorate, 
 }
 
 for (const role of ROLES) {
-  test(`killing the ${role.toLowerCase()} repeatedly under load loses no acknowledged write and causes only expected errors`, async () => {
+  test(`repeated kills under load lose no acknowledged write and cause only expected errors (${role.toLowerCase()})`, async () => {
     await withInside(async (cluster) => {
       const nodes = await startedThree(cluster);
       const load = new Load(nodes);

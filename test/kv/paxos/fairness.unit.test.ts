@@ -107,7 +107,7 @@ class Contest {
 
 describe('proposers that contend for one key', () => {
   for (const members of [3, 5]) {
-    it(`each of ${members} proposers gets a fair share, and no change waits longer than 500 ms`, () => {
+    it(`each proposer gets a fair share, and no change waits longer than 500 ms (${members} proposers)`, () => {
       const shares: number[] = [];
       const longest: number[] = [];
       let unknown = 0;
