@@ -10,10 +10,7 @@ import { keepContext } from './context.ts';
 import type { Destination, Self } from './self.ts';
 
 export interface Step {
-  /**
-   * `call` and `send` are requests to `target`. `handle` is the work of the server `target`. `store` is a store
-   * operation.
-   */
+  /** `call` and `send` are requests to `of`. `handle` is the work of the server `of`. `store` is a store operation. */
   readonly kind: 'call' | 'send' | 'handle' | 'store';
   readonly of: unknown;
   /** The message, or the name of the operation. */
