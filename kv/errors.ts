@@ -1,13 +1,11 @@
 /**
- * Errors of the store, by code. `PaxosKV` gives them as results, everything else rejects with a StoreError. `outcome`
- * says whether the operation took effect: only what was certainly not done is safe to repeat blindly.
- * The table of the codes is in docs/reference/errors.md.
- *
- * What a change function throws rejects as it is: nothing was written.
+ * The errors of the store. `PaxosKV` returns them as results, and all other APIs reject with a `StoreError`.
+ * docs/reference/errors.md lists the codes.
  */
 import { hasCode, QuorateError, type QuorateErrorOptions } from '../runtime/index.ts';
 import { renderError, type ConditionWithCode, type ErrorFields, type ErrorTable } from '../runtime/internal.ts';
 
+/** The `code` of a `StoreError`. docs/reference/errors.md gives the meaning and the remedy for each code. */
 export type StoreErrorCode =
   | 'no_quorum'
   | 'timeout'
@@ -28,13 +26,24 @@ export type StoreErrorCode =
   | 'no_node'
   | 'no_process';
 
+/**
+ * Whether a failed operation took effect:
+ *
+ * - `not-applied`: it did not and will not take effect, so it is safe to retry.
+ * - `unknown`: it may have taken effect, or still may.
+ * - `applied`: it took effect, and only a later step failed.
+ */
 export type OutcomeOfFailure = 'unknown' | 'applied' | 'not-applied';
 
-/** `code` and `outcome`: see docs/reference/errors.md. */
+/**
+ * The error of the key-value store, locks, actors and schedules. Match on `code`, and check `outcome` before you retry.
+ * docs/reference/errors.md lists the codes.
+ */
 export class StoreError extends QuorateError {
   declare readonly code: StoreErrorCode;
+  /** Whether the operation took effect. */
   readonly outcome: OutcomeOfFailure;
-  /** Printed with the error: where its code is explained. */
+  /** The document that explains the code. It is a property so that it is printed with the error. */
   readonly see: string = 'node_modules/quorate/docs/reference/errors.md';
   constructor(code: StoreErrorCode, outcome: OutcomeOfFailure, message: string, options: QuorateErrorOptions = {}) {
     super(code, message, { ...options, details: { ...options.details, outcome } });
@@ -59,7 +68,7 @@ export function storeErrorFactory<T extends ErrorTable>(table: T): StoreErrorFac
 }
 
 /**
- * A data directory that cannot be used. `code`: `state_in_use`, `state_damaged`, `state_foreign`,
+ * The error for a data directory that cannot be used. Its `code` is `state_in_use`, `state_damaged`, `state_foreign` or
  * `state_unusable`.
  */
 export class StateError extends QuorateError {
@@ -87,7 +96,7 @@ export function noBucket(bucket: string): StoreError {
   return new StoreError('no_bucket', 'not-applied', message);
 }
 
-/** The bucket ended, with its node or alone, under an operation. */
+/** The error for an operation whose bucket or node stopped while it was in flight. */
 export function stopped(bucket: string, outcome: 'unknown' | 'not-applied'): StoreError {
   const text = outcome === 'unknown' ? 'it may have taken effect' : 'nothing was done';
   return new StoreError('stopped', outcome, `bucket ${bucket} was stopped while the operation was under way; ${text}`);
@@ -106,7 +115,7 @@ export function unknownOutcome(bucket: string): StoreError {
   return new StoreError('unknown', 'unknown', message);
 }
 
-/** A change of a key that was put, or (`isRegister`) a put on a register. */
+/** The error for changing a write-once key or, with `isRegister`, for a put on a key that is a register. */
 export function writeOnce(isRegister: boolean): StoreError {
   const message = isRegister
     ? 'the key is a register, whose value changes: put another key, or write this one with kv.set'
@@ -114,7 +123,7 @@ export function writeOnce(isRegister: boolean): StoreError {
   return new StoreError('write_once', 'not-applied', message);
 }
 
-/** For reads of records that every node may write: bytes that are no term count as none. */
+/** Returns null for a decoding error, so that malformed data counts as absent. It rethrows any other error. */
 export function unlessUnreadable(error: unknown): null {
   if (!hasCode(error, 'bad_frame')) throw error;
   return null;

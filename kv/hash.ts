@@ -1,6 +1,6 @@
-/** Fast hashes that give the same result on every node, for orders and shares that all nodes must agree on. */
+/** Fast, deterministic hashes, with which all nodes compute the same order or assignment of keys. */
 
-/** FNV-1a over the code units, 32 bits. */
+/** The 32-bit FNV-1a hash of the string's code units. */
 export function hashText(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

@@ -1,6 +1,7 @@
 /**
- * A Map for keys of the store. The engine hashes a long text by its length alone, so that many of them would cost their
- * square: these stand under their digests, which begin with a character that no key has.
+ * A Map for the store's keys. V8 hashes a long string by its length alone, so many long keys would make a Map
+ * quadratic. A long key is therefore stored under its SHA-256 digest, prefixed with a character that no encoded key
+ * contains.
  */
 import { createHash } from 'node:crypto';
 import { HASHED_CHARACTERS_MAX } from '../runtime/internal.ts';
@@ -9,7 +10,9 @@ function nameOf(key: string): string {
   return key.length <= HASHED_CHARACTERS_MAX ? key : `\uffff${createHash('sha256').update(key).digest('binary')}`;
 }
 
-/** Many are asked about every key that passes, and are empty: these do not hash it. */
+/**
+ * Lookups in an empty map skip the hashing, because many maps are consulted for every operation and are usually empty.
+ */
 export class KeyMap<V> extends Map<string, V> {
   #long: Map<string, string> | null = null;
 

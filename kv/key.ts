@@ -1,6 +1,6 @@
 /**
- * Keys and values as the store holds them: both as encoded terms, one character per byte. A value is encoded once, by
- * its caller's thread, travels and lies as that, and is decoded by who reads it.
+ * Validates and encodes keys and values. Both are stored as encoded terms in strings, with one character per byte. A
+ * value is encoded once on the caller's thread, is sent and stored in that form, and is decoded by its reader.
  */
 import { hasCode } from '../runtime/index.ts';
 import {
@@ -16,16 +16,19 @@ import {
 } from '../runtime/internal.ts';
 import { StoreError } from './errors.ts';
 
-/** Largest encoded value. */
+/** The size limit for an encoded key or value. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024;
-/** Encoding is given up here: a sparse array is small in memory, and may be gigabytes. Texts ask for triple room. */
+/**
+ * Encoding is abandoned at this size, because a sparse array is small in memory but may encode to gigabytes. The limit
+ * is higher than `VALUE_BYTES_MAX` because the encoder reserves three bytes per character of a string.
+ */
 const ENCODED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
 
-/** What is wrong with a key, a value or an option, and where in it. */
+/** Describes an invalid key, value or option. */
 export interface Invalid {
   readonly error: 'invalid_value';
   readonly outcome: 'not-applied';
-  /** As in `value.users[3]`. */
+  /** The location of the problem, such as `value.users[3]`. */
   readonly path: string;
   readonly message: string;
 }
@@ -37,39 +40,41 @@ export function invalid(path: string, message: string): { readonly ok: false } &
 }
 
 /**
- * One string per key, however a map in it was built. 1 and 1n are one key, and 0 and -0; 1 and `float(1)`, 'a' and the
- * atom a, a string and its bytes, an array and a tuple are two.
+ * Encodes a key canonically, so that equal keys are equal strings regardless of the order of their properties.
+ *
+ * 1 and 1n are the same key, as are 0 and -0. These pairs are different keys: 1 and `float(1)`, a string and an atom, a
+ * string and its bytes, and an array and a tuple.
  */
 export function encodeKey(key: unknown): Checked<string> {
-  // whatever was left out by mistake would be one and the same
+  // An undefined key is almost always a bug, and all callers with that bug would share one key.
   if (key === undefined) return invalid('key', 'the key is undefined');
   return checked('key', () => storable('key', key, canonicalKey(key, true, ENCODED_BYTES_MAX), decodeKey));
 }
 
-/** The term that is encoded to this key again: `float(1)` stays one. */
+/** Decodes a key so that it encodes to the same string again. For example, `float(1)` does not become 1. */
 export function decodeKey(key: string): unknown {
   return decodeCanonicalKey(key, { keepFloats: true });
 }
 
-/** The value as it is stored, within the size limit. `root` names the value in the path of an error. */
+/** Encodes a value and checks its size. `root` names the value in the path of an error. */
 export function encodeValue(value: unknown, root = 'value'): Checked<string> {
   return checked(root, () => storable(root, value, termToText(value, root, ENCODED_BYTES_MAX), decodeValue));
 }
 
-/** The value of a cell: a new one each time, so that callers may change it. Null when nothing is there. */
+/** Decodes the value of a cell into a new copy, which the caller may mutate. Returns null if the cell has no value. */
 export function decodeValue(encoded: unknown): unknown {
   return typeof encoded === 'string' ? textToTerm(encoded) : null;
 }
 
-/** From this size on it is worth some trouble not to send a value again. */
+/** From this size on, a value is large enough that avoiding another transfer is worth extra work. */
 export const LARGE_BYTES: number = 16 * 1024;
 
-/** Of the value as it is stored; 0 where there is none. */
+/** The encoded size of a cell's value, or 0 if there is none. */
 export function valueBytes(cell: { readonly value: unknown } | null | undefined): number {
   return typeof cell?.value === 'string' ? cell.value.length : 0;
 }
 
-/** Can there be an atom, and so a node or a bucket, of that name? */
+/** Whether the value is a valid atom name, which the names of nodes and buckets must be. */
 export function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== '' && canBeName(name);
 }
@@ -90,10 +95,10 @@ function tooLarge(root: string, bytes: number | string): Checked<never> {
   return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
 }
 
-/** No smaller term can be more than readers take on. */
+/** A term up to this size cannot exceed the decoder's limits, so it needs no trial decoding. */
 const SURELY_READ_BYTES = 16 * 1024;
 
-/** Throws what its readers would. */
+/** Checks that readers will be able to decode the term. It throws the decoder's error if they will not. */
 function storable(
   root: string,
   given: unknown,

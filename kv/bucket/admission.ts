@@ -47,7 +47,7 @@ export class Admission {
   #running = 0;
   #bytes = 0;
   #reads = 0;
-  /** A moving average. */
+  /** A moving average of the size of the values in replies. */
   #meanAnswerBytes = 0;
   /**
    * The reply bytes since the last tick. This limits a cluster of one, which replies at once and has little in flight.
@@ -193,7 +193,7 @@ class Stack<T extends Item> {
  * and the oldest operations still get turns. No operation overtakes a write of its own key.
  */
 export class Backlog<T extends Item> extends Line<T> {
-  /** Null until the newest is asked for. */
+  /** Created when the newest item is first needed. */
   #stack: Stack<T> | null = null;
   #abandonedCount = 0;
   #turnsOfNewest = 0;

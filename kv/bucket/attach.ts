@@ -1,6 +1,6 @@
 /**
- * Keeps a process of a bucket subscribed to the cluster service, which may start later than the bucket and may
- * restart. Meanwhile the process continues with the view that it has.
+ * Keeps a process of a bucket subscribed to the cluster service, which sends it the current view of the members. The
+ * service may start later than the bucket and may restart. Meanwhile the process continues with its last view.
  */
 import { isDown, isTagged, type Atom, type Self } from '../../runtime/index.ts';
 import { GEN_CAST, nameAtom } from '../../runtime/internal.ts';
@@ -10,7 +10,7 @@ import type { Needs } from './context.ts';
 
 const ATTACH: Atom = nameAtom('$attach');
 const RETRY_MS = 50;
-/** The service may be saving its hard state or recovering its tables. The view then arrives later. */
+/** The longest wait for the first view. The service may be busy saving its hard state or recovering its tables. */
 const FIRST_VIEW_MS = 5000;
 
 export class Attachment {
@@ -41,7 +41,7 @@ export class Attachment {
     this.#onView(view);
   }
 
-  /** Whether the message was about the subscription. */
+  /** Returns true if the message concerned the subscription and has been handled. */
   onMessage(message: unknown): boolean {
     if (message !== ATTACH && !this.#isServiceDown(message)) return false;
     this.#subscribe();

@@ -1,7 +1,11 @@
 /**
- * A bucket on this node: a supervisor with the children `<bucket>.Acceptor`, `.Proposer` and `.Learner`. It must run on
- * at least a quorum of the cluster's nodes, ideally on all. An ephemeral bucket loses its keys when it has stopped on
- * all voters. A durable bucket keeps them until `Bucket.destroy`.
+ * A bucket on this node: a supervisor with the children `<bucket>.Acceptor`, `.Proposer` and `.Learner`. This directory
+ * connects the pure protocol of kv/paxos to processes, storage and the network.
+ *
+ * Invariants:
+ * - The three children run on one thread and share a `BucketContext`.
+ * - All state that safety depends on is in the node's storage, so any child can restart on its own.
+ * - A bucket is available while it runs on a quorum of the voters. It should run on all nodes.
  */
 import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, presentEnv } from '../../runtime/internal.ts';
@@ -15,12 +19,13 @@ import { isExternal, startExternalProposer } from './external.ts';
 import { LearnerServer } from './learner/learner-server.ts';
 import { ProposerServer } from './proposer/proposer-server.ts';
 
+/** Options for `Bucket.startLink` and `Bucket.childSpec`. */
 export interface BucketOptions {
-  /** The name of the bucket, the same on all nodes. Names that begin with `$` are kept for the cluster. */
+  /** The name of the bucket, which must be the same on all nodes. Names that begin with `$` are reserved. */
   readonly bucket: string | Atom;
   /**
-   * What the supervisor is registered as; default: the bucket's name; null: nothing. The children's names always come
-   * from the bucket.
+   * The registered name of the bucket's supervisor, or null to leave it unregistered. Default: the bucket's name. The
+   * names of its children are always derived from `bucket`.
    */
   readonly name?: string | null;
   /**
@@ -28,13 +33,13 @@ export interface BucketOptions {
    * `Bucket.destroy`. Default: false, unless the cluster's `storage` is `'memory'`. Use the same value on all nodes.
    */
   readonly ephemeral?: boolean;
-  /** @internal time and randomness, for tests */
+  /** @internal Replaces time and randomness in tests. */
   readonly env?: Env;
-  /** @internal how soon the sweep acts, for tests */
+  /** @internal Shortens the delays of the sweep in tests. */
   readonly sweepTimes?: SweepTimes;
 }
 
-/** The options as the bucket's processes have them. */
+/** The validated options, with the bucket's name as a string. */
 export type CheckedBucketOptions = Omit<BucketOptions, 'bucket'> & { readonly bucket: string };
 
 class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
@@ -102,10 +107,17 @@ function startOptions({ bucket, name = bucket, env }: CheckedBucketOptions): {
   };
 }
 
+/**
+ * Starts and destroys buckets. A bucket is an independent namespace of keys. Most applications list their buckets in
+ * the `buckets` option of `startQuorate` instead of starting them here.
+ */
 export const Bucket: {
   /**
-   * Starts a bucket on the node's system thread, linked to the calling process. It answers once it runs on a quorum of
-   * the voters. Rejects with `badarg` or a StartError (`already_started`).
+   * Starts a bucket on the node's system thread, linked to the calling process, and resolves to the pid of its
+   * supervisor. The bucket becomes available once it runs on a quorum of the voters.
+   *
+   * Rejects with `badarg` for an invalid option, or with a `StartError` (`already_started`) if the bucket already runs
+   * on this node.
    *
    * ```ts
    * await Bucket.startLink({ bucket: 'Sessions' });
@@ -114,7 +126,8 @@ export const Bucket: {
    */
   startLink(options: BucketOptions, caller?: CallerOptions): Promise<Pid>;
   /**
-   * The bucket as a child of a supervisor. It may come before `Cluster.childSpec`.
+   * Returns a child spec that runs the bucket under a supervisor. It may be listed before `Cluster.childSpec`. Throws
+   * `badarg` for an invalid option.
    *
    * ```ts
    * await Supervisor.startLink({ children: [Bucket.childSpec({ bucket: 'Sessions' })] });

@@ -1,8 +1,10 @@
 /**
  * Runs operations from a thread that does not run the bucket. One process per thread and bucket sends the requests of
- * an event loop turn as one message and delivers the outcomes. It exits with the proposer: operations that may have
- * been applied are then `unknown`, and the others `ended`. The proposer enforces deadlines. If its thread is
- * unresponsive, the client times the operation out after a grace period.
+ * an event loop turn as one message, and delivers the outcomes.
+ *
+ * The proposer enforces deadlines. If its thread is unresponsive, the client times the operation out after a grace
+ * period. The client exits with the proposer. Writes that were already sent then have the outcome `lost`, and all other
+ * operations have the outcome `ended`.
  */
 import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
 import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
@@ -33,11 +35,14 @@ interface Waiting {
   readonly settle: Settle;
   readonly isRead: boolean;
   readonly untilMs: number;
-  /** Of its grace. Not by the clock: if it was this thread that stood still, the outcome may be at the door. */
+  /**
+   * The remaining grace period, in timer ticks. Elapsed time would be misleading if this thread was the one that was
+   * blocked, because the outcome may already be waiting in its queue.
+   */
   looksLeft: number;
 }
 
-/** Ends one operation; its outcome still comes. */
+/** Cancels an operation. Its outcome is still delivered. */
 export type Cancel = () => void;
 
 const clients: WeakMap<Scheduler, Map<string, StoreClient>> = new WeakMap();
@@ -60,8 +65,7 @@ export function runElsewhere(
 }
 
 /**
- * Does this node run the bucket? Its processes are restarted one by one, so that one of them may be missing for a
- * moment.
+ * Whether this node runs the bucket. Any of its processes counts, because each may be missing briefly during a restart.
  */
 export function isBucketHere(scheduler: Scheduler, bucket: string): boolean {
   const names = [proposerName(bucket), acceptorName(bucket), learnerName(bucket), standInName(bucket)];
@@ -101,7 +105,7 @@ class StoreClient {
     scheduler.spawn((self) => this.#live(self));
   }
 
-  /** The operation's id. */
+  /** Queues the operation for sending, and returns its id. */
   run(request: OperationRequest, isCancellable: boolean, settle: Settle): number {
     const { env } = this.#scheduler;
     const id = ++this.#ids;
@@ -160,7 +164,7 @@ class StoreClient {
     waiting?.settle(settled);
   };
 
-  /** The proposer's thread has not said a word long after it should have. */
+  /** Times out the operations that the proposer has not answered by the end of their grace period. */
   readonly #onLook = (): void => {
     this.#look = null;
     const now = this.#scheduler.env.now();

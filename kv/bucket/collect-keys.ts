@@ -1,4 +1,7 @@
-/** The live keys of a bucket, merged from what its connected members hold. */
+/**
+ * Lists the keys of a bucket. Each page is requested from all connected members, and the pages of a quorum are merged.
+ * listing-pages.ts is the member's side of this exchange, and disputes.ts resolves the keys on which members disagree.
+ */
 import type { TimerHandle } from '../../runtime/index.ts';
 import { Fifo, messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { tryCall } from '../common/processes.ts';
@@ -21,7 +24,10 @@ import { ProposerServer, askReadiness } from './proposer/proposer-server.ts';
 import type { Selector } from '../common/selector.ts';
 
 const VOTES_MS = 10_000;
-/** No other member is waited for so long: a thread of this node has stood still, which says nothing of a quorum. */
+/**
+ * Remote members time out sooner than this. A request that takes longer shows that a thread of this node was blocked,
+ * so its failure does not mean that the quorum is lost.
+ */
 const STALLED_MS = PART_MS + 500;
 const OWN_PART_MS = STALLED_MS + 100;
 const STALLS_MS_MAX = 30_000;
@@ -30,11 +36,11 @@ const AGAIN_MS_MIN = 5;
 const AGAIN_MS_MAX = 500;
 
 export interface Asker {
-  /** He has given up: nobody is asked for him when his turn comes. */
+  /** Once this signal has aborted, no further request is sent. */
   readonly signal?: AbortSignal | undefined;
-  /** He has to wait for other listings, or for a thread that stands still. */
+  /** Called when the listing has to wait for other listings or for a blocked thread. */
   readonly onWait?: (() => void) | undefined;
-  /** How long he waits for such a thread; default 30 s. */
+  /** The longest wait for a blocked thread. Default: 30 s. */
   readonly stallsMsMax?: number;
 }
 
@@ -51,7 +57,7 @@ export async function* streamKeys(
   }
 }
 
-/** All that `streamCells` gives. */
+/** Collects all pages of `streamCells` into one map. Resolves to null without a quorum. */
 export async function collectCells(
   at: Scheduler,
   bucket: string,
@@ -66,16 +72,18 @@ export async function collectCells(
   return all;
 }
 
-/** By a quorum, at least. */
+/** One page, merged from the pages of at least a quorum. */
 interface Told {
   readonly newest: Newest;
   readonly next: number;
 }
 
 /**
- * The cells of the selected keys (null: of all) as far as a quorum of the members agrees on them now, without values
- * and lifetimes, and with only the newest change of their histories. A disagreement on whether a key is live is
- * settled; the rest may turn out otherwise. Without a quorum it yields null and ends.
+ * Yields the cells of the selected keys (all keys if `selector` is null) page by page. The cells have no value and no
+ * lifetime, and their history has only the newest change. Without a quorum it yields null and ends.
+ *
+ * If members disagree on whether a key exists, that is resolved. The other fields of a cell may come from a write that
+ * is never chosen.
  */
 export async function* streamCells(
   at: Scheduler,
@@ -104,6 +112,7 @@ export async function* streamCells(
     from = told.next;
   }
 }
+/** Repeats a request that failed only because a thread of this node was blocked. @throws `timeout` */
 
 async function despiteStalls<T>(
   { env }: Scheduler,
@@ -132,7 +141,10 @@ function isByQuorum(asked: Asked | null): boolean {
   return asked !== null && asked.parts.filter(([, part]) => part !== null).length >= quorumSize(asked.config.size);
 }
 
-/** Those who are there are waited for, as by a read: after each change of the members none votes for a moment. */
+/**
+ * Requests a page until a quorum answers. It retries while enough members are connected, as a read does, because
+ * members briefly stop voting after each membership change.
+ */
 async function askQuorum(
   { env }: Scheduler,
   isAgain: boolean,
@@ -150,7 +162,7 @@ async function askQuorum(
   }
 }
 
-/** Of what the members told: those below the shard from which not all have. */
+/** Merges the members' pages. They may end at different shards, so only the shards that all of them cover are used. */
 function joinParts(parts: readonly KeysPart[], config: Config, isAgain: boolean): Told {
   const next = Math.min(...parts.map((part) => part.next));
   const found: Newest = [];
@@ -174,7 +186,10 @@ export async function collectInstance(
   return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
 }
 
-/** Is that still the newest change of the key, for a quorum? Unlike a read it moves no value. False: a read tells. */
+/**
+ * Whether a quorum reports `change` as the newest change of the key. Unlike a read, this transfers no value. False is
+ * inconclusive, and the caller must then read the key.
+ */
 export async function isUnchanged(at: Scheduler, bucket: string, key: Key, change: Ballot): Promise<boolean> {
   const asked = await askMembers(at, bucket, { kind: 'key', key }, 0);
   if (asked === null) return false;
@@ -183,17 +198,19 @@ export async function isUnchanged(at: Scheduler, bucket: string, key: Key, chang
   return same.length >= quorumSize(asked.config.size);
 }
 
-/** Null: it is not connected, does not answer, or does not vote. */
+/** A member's page. It is null if the member is not connected, does not answer or does not vote. */
 type Said = readonly [NodeName, KeysPart | null];
 
 interface Asked {
   readonly config: Config;
   readonly parts: readonly Said[];
-  /** How many have said that they do not vote. */
+  /** The number of members that replied that they do not vote. */
   readonly idleCount: number;
 }
 
-/** Until a quorum of those who vote has answered, unless it `isOfAll`. */
+/**
+ * Requests a page from all connected members. It waits for a quorum of voters, or with `waitsForAll` for all members.
+ */
 async function askMembers(
   at: Scheduler,
   bucket: string,
@@ -224,7 +241,7 @@ async function askMembers(
   return { config, parts, idleCount };
 }
 
-/** The others may be a quorum without it. */
+/** Treats a malformed page as no answer, because the other members may still form a quorum. */
 function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () => KeysPart): KeysPart | null {
   try {
     return read();
@@ -234,7 +251,10 @@ function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () =>
   }
 }
 
-/** A member that stands still must not take up the time of who has a quorum without it. */
+/**
+ * Waits for all replies, but only briefly after `enough` pages have arrived, so that an unresponsive member does not
+ * delay the listing.
+ */
 function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough: number): Promise<readonly Said[]> {
   return new Promise((resolve, reject) => {
     const said: Said[] = [];

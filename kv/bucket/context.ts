@@ -1,6 +1,6 @@
 /**
  * The state that the processes of a bucket share. They run on one thread and call each other directly. Each process
- * registers its part when it starts, and the part is null again after the process has exited.
+ * registers its component when it starts, and the field is null again after the process has exited.
  */
 import type { Env, Pid } from '../../runtime/index.ts';
 import type { Scheduler } from '../../runtime/internal.ts';
@@ -12,13 +12,13 @@ import type { StoredAcceptor } from '../storage/table.ts';
 export interface LocalAcceptor {
   readonly core: StoredAcceptor;
   readonly upkeep: LocalUpkeep;
-  /** A request of the proposer on this thread; the reply, if it has one. */
+  /** Handles a request from the proposer on this thread. Returns the reply if it is available immediately. */
   local(message: RegisterRequest): RegisterReply | null;
 }
 
-/** What the acceptor asks of its node's proposer on its own account. */
+/** The acceptor's queue of background operations. */
 export interface LocalUpkeep {
-  /** How many chores are waiting or being done. */
+  /** The number of tasks that are pending or running. */
   readonly size: number;
   collectLater(key: Key): void;
 }
@@ -26,21 +26,21 @@ export interface LocalUpkeep {
 export interface LocalProposer {
   readonly core: Proposer;
   readonly runningCount: number;
-  /** Starts an operation, whose tag gets its outcome. */
+  /** Starts an operation. Its `tag` is a `Settle` callback, which receives the outcome. */
   run(operation: Operation): void;
-  /** The caller gives up. */
+  /** Abandons an operation. Its callback still receives an outcome. */
   cancel(operation: Operation): void;
-  /** A reply of this node's own acceptor that had to wait for its disk. */
+  /** Delivers a reply that is not part of a batch, such as a reply of the local acceptor after its disk sync. */
   heard(reply: RegisterReply): void;
-  /** Are enough members connected for anything to be decided? */
+  /** Whether a quorum of the members is connected. */
   hasQuorum(): boolean;
-  /** Is every member of the bucket connected? Only then can anything be forgotten. */
+  /** Whether all members are connected, which is required for purging tombstones. */
   isWhole(): boolean;
-  /** Another proposer told this node's acceptor of its value: to accept it, or that it is chosen. */
+  /** Reports a request that another proposer sent to the local acceptor. It may show that a competing put has won. */
   overheard(message: RegisterRequest): void;
 }
 
-/** Hears from the acceptor what those who watch are to be told. */
+/** Receives the acceptor's events and forwards them to watches. */
 export interface LocalLearner {
   readonly isWatched: boolean;
   isSelected(key: Key): boolean;
@@ -56,7 +56,7 @@ interface Parts {
   learner: LocalLearner | null;
 }
 
-/** How soon the sweep acts on an entry that does not change. */
+/** How long an entry must stay unchanged before the sweep collects or settles it. */
 export interface SweepTimes {
   readonly collectAfterMs: number;
   readonly settleAfterMs: number;
@@ -67,7 +67,7 @@ export const SWEEP_TIMES: SweepTimes = { collectAfterMs: 4000, settleAfterMs: 30
 interface ContextOptions {
   readonly bucket: string;
   readonly sweepTimes?: SweepTimes | undefined;
-  /** What the cluster service is told about this run of the bucket. */
+  /** Identifies this incarnation of the bucket to the cluster service. */
   readonly run: { readonly supervisor: Pid; ephemeral: boolean | null };
 }
 
@@ -85,7 +85,7 @@ export function createBucketContext(options: ContextOptions, env: Env): BucketCo
   return { ...options, ...parts, sweepTimes, env };
 }
 
-/** Registers a part until `signal`, the signal of its process, aborts. Nothing else modifies a context. */
+/** Registers a component until `signal`, the signal of its process, aborts. Nothing else replaces a component. */
 export function takePart<K extends keyof Parts>(
   shared: Parts,
   name: K,

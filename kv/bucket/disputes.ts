@@ -1,4 +1,4 @@
-/** Keys of a list on which the members differ: a write is under way, or was left half done. */
+/** Resolves the keys of a listing on which members disagree, because a write is in flight or was left unfinished. */
 import type { Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import { sameBallot } from '../paxos/ballot.ts';
@@ -9,17 +9,19 @@ import type { Settled } from './requests.ts';
 
 const READ_MS = 10_000;
 const READS_AT_ONCE = 64;
-/** How often the members are asked again about keys that keep changing, before those are read one by one. */
+/** The most times that the members are asked again about keys that keep changing, before these keys are read. */
 const LOOKS_MAX = 3;
 
 export type Cells = (readonly [Key, Cell])[];
-/** What was accepted last; with its ballot if it is disputed. */
+/** The newest accepted cell of each key. `disputedAt` is its ballot if members disagree, and null otherwise. */
 export type Newest = (readonly [key: Key, cell: Cell, disputedAt: Ballot | null])[];
 
 /**
- * A read decides, but would get in the way of a writer who is at it: so it looks again first, and a value that
- * has moved meanwhile is listed as it is. No key is left out for an end that may never be chosen.
- * Null: there is no quorum.
+ * Returns the cells of a page with all disputes resolved, or null without a quorum.
+ *
+ * A read resolves a dispute, but it can invalidate the ballot of an active writer. So the members are first asked
+ * again, and a key that has received a newer live value meanwhile is listed without a read. A key is never omitted
+ * because of a tombstone that may not be chosen.
  */
 export async function settleDisputes(
   at: Scheduler,

@@ -1,4 +1,4 @@
-/** What a bucket does differently in Postgres and Redis mode. Its proposer is then the one in kv/node/external/. */
+/** The parts of a bucket that differ in Postgres and Redis mode, where it uses the proposer of kv/node/external/. */
 import { isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
@@ -9,7 +9,7 @@ import type { Selector } from '../common/selector.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
 
-/** This name is registered for as long as such a node runs, also while its system thread restarts. */
+/** This name is registered for as long as a node runs in one of these modes, even while its system thread restarts. */
 export const EXTERNAL_MODE = 'Quorate.External';
 
 export interface PageRequest {
@@ -25,10 +25,10 @@ export interface Heads {
 }
 
 const SERVICE_POLL_MS = 50;
-/** Longer than the backend takes to time out. */
+/** The timeout for one page. It is longer than the backend's own timeout. */
 const PAGE_MS = 30_000;
 
-/** The cluster service puts an entry here while it runs. */
+/** The function that starts a bucket's proposer. The cluster service registers it here while it runs. */
 export const proposerStarts: WeakMap<Scheduler, (shared: BucketContext, supervisor: Self) => Promise<Pid>> =
   new WeakMap();
 
@@ -52,7 +52,7 @@ export async function startExternalProposer(shared: BucketContext, supervisor: S
   }
 }
 
-/** As `streamCells`. */
+/** The equivalent of `streamCells` for a backend. */
 export async function* streamPages(
   at: Scheduler,
   bucket: string,

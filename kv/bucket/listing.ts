@@ -1,4 +1,7 @@
-/** What a member says of its keys to whoever lists them: everything but the values. */
+/**
+ * A member's side of a key listing: it produces pages of its entries without their values. See list-keys.ts for the
+ * caller's side.
+ */
 import type { Env } from '../../runtime/index.ts';
 import { afterTurn } from '../../runtime/internal.ts';
 import { sameBallot } from '../paxos/ballot.ts';
@@ -9,13 +12,13 @@ import { fieldsOf, malformed, readAll, readCount, writeCount } from '../storage/
 import { bodyOf, commonPart, selectsOf, type Selector } from '../common/selector.ts';
 import { assertEntry } from '../storage/storable.ts';
 
-/** Whole shards, and which comes after them. */
+/** The entries of one or more whole shards. `next` is the first shard of the next page. */
 export interface KeysPart {
   readonly next: number;
   readonly entries: readonly KeyedEntry[];
 }
 
-/** Encodes the heads of the selected keys, or of all keys if `selector` is null. */
+/** Encodes the entries of the selected keys without their values, or those of all keys if `selector` is null. */
 export function writePart({ next, entries }: KeysPart, selector: Selector | null): Uint8Array {
   const selects = selector === null ? null : selectsOf(selector);
   return fieldsOf((writer) => {
@@ -29,9 +32,13 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
 }
 
 /**
- * Whether the key is there. The newest acceptance may be that of too few, and never be chosen. One that was chosen may
- * have been erased before the list began, and forgotten by who answered later (`paxos/read.ts`): but not if it is seen
- * again after that. And an end counts only when it is said to be chosen: members list what is not on their disks yet.
+ * Whether the members' entries leave it open if the key exists. There are three cases:
+ *
+ * - The newest acceptance is not known to be chosen, so it may never be.
+ * - A chosen value is held by fewer than a quorum. It may have been deleted before the listing began, and purged by the
+ *   members that answered later (see `paxos/read.ts`). That is ruled out if a second request (`isRetry`) sees it again.
+ * - The newest acceptance is a tombstone that no member reports as chosen. Counting acceptances is not enough here,
+ *   because members list entries that they have not synced yet.
  */
 export function isDisputed(newest: Choice, held: readonly Holding[], config: Config, isAgain: boolean): boolean {
   if (!newest.cell.live && !held.some((one) => one.chosen && sameBallot(one.acceptedAt, newest.acceptedAt)))
@@ -41,10 +48,10 @@ export function isDisputed(newest: Choice, held: readonly Holding[], config: Con
   return !knownChosen(newest, held, config) || (!isAgain && alike < quorumSize(config.size));
 }
 
-/** A part of a large table is thousands of entries: so many of them are looked at in one turn. */
+/** The most entries processed per event loop turn. A page of a large table has thousands. */
 export const ENTRIES_A_TURN = 500;
 
-/** What `KeyTable.from` gives, in as many turns as it takes. */
+/** Collects a page from `KeyTable.from`, yielding to the event loop in between. */
 export async function gatherPart(walk: Iterator<KeyedEntry, number>, env: Env): Promise<KeysPart> {
   const entries: KeyedEntry[] = [];
   for (let step = walk.next(); ; step = walk.next()) {
@@ -53,11 +60,11 @@ export async function gatherPart(walk: Iterator<KeyedEntry, number>, env: Env): 
   }
 }
 
-/** So long it is waited for a part. */
+/** How long a caller waits for a page from a remote member. */
 export const PART_MS = 2000;
-/** Of all that wait; who finds no room asks again, as after any answer that did not come. */
+/** The size limit for all queued requests. Further requests are dropped, which their callers treat as a lost reply. */
 const WAITING_BYTES_MAX = 2 ** 25;
-/** About what is kept of who asks, at most. */
+/** An upper estimate of the memory that a queued request takes. */
 const ASKER_BYTES = 2048;
 const TURN_MS = 2;
 
@@ -68,8 +75,9 @@ interface Wish {
 }
 
 /**
- * One part after the other, beside the votes: many at once would fill the heap. It is gathered once for all who wait
- * for it, as each watch of a prefix does now and then, and not for those who have given up.
+ * Serves page requests one page at a time, because many concurrent scans would fill the heap. All waiting requests for
+ * a page share one scan, which matters because every prefix watch polls. Requests whose callers have timed out are
+ * skipped.
  */
 export class Lister {
   readonly #env: Env;
@@ -77,7 +85,7 @@ export class Lister {
   readonly #waiting: Map<number, Wish[]> = new Map();
   #bytes = 0;
   #isBusy = false;
-  /** When its present turn began. */
+  /** The time at which the lister last resumed after yielding to the event loop. */
   #turnMs = 0;
 
   constructor(env: Env, gather: (from: number) => Promise<KeysPart>) {
@@ -85,7 +93,7 @@ export class Lister {
     this.#gather = gather;
   }
 
-  /** Rejects with what `gather` or an `answer` throws. */
+  /** Queues a request for the page that starts at the shard `from`. Rejects if `gather` or any `answer` throws. */
   async ask(from: number, prefix: Key | null, answer: Wish['answer']): Promise<void> {
     const selector = prefix === null ? null : ({ kind: 'prefix', prefix } as const);
     if (this.#bytes + bytesOf(selector) > WAITING_BYTES_MAX) return;
@@ -95,7 +103,7 @@ export class Lister {
     this.#waiting.set(from, wishes);
     if (this.#isBusy) return;
     this.#isBusy = true;
-    // a Map that grows while it is walked is walked to its new end
+    // The iteration also visits the entries that are added to the Map meanwhile.
     for (const [next, all] of this.#waiting) {
       this.#waiting.delete(next);
       await this.#serve(next, all);
@@ -119,10 +127,10 @@ export class Lister {
   }
 }
 
-/** Gives of a part no less than what is selected. */
+/** Returns a subset of a page that contains at least the selected keys. */
 type Narrow = (selector: Selector | null) => KeysPart;
 
-/** For so many it is cheaper to sort a part than to look through it for each. */
+/** From this number of requests on, sorting the page once is cheaper than scanning it for each request. */
 const SORTED_FROM = 16;
 
 function narrowing(part: KeysPart, askers: number): Narrow {
@@ -147,13 +155,17 @@ function bytesOf(selector: Selector | null): number {
   return ASKER_BYTES + (selector?.kind === 'prefix' ? selector.prefix.length : 0);
 }
 
-/** Spelt out, as above: on Node 20 the spreads took longer than all the rest. */
+/** A cell without its value, lifetime and older history. The fields are listed because spreads are slow on Node 20. */
 export function headOf({ live, once, created, history, historyCut, guard }: Cell): Cell {
   const head = { live, once, value: null, created, bind: null, history: history.slice(0, 1), historyCut };
   return guard === undefined ? head : { ...head, guard };
 }
 
-/** `from` and `selector`: what was asked for. Throws `bad_frame`, also when the part does not fit these. */
+/**
+ * Decodes a page that was requested with `from` and `selector`.
+ *
+ * @throws `bad_frame` if the page is malformed or does not match the request
+ */
 export function readPart(bytes: unknown, from = 0, selector: Selector | null = null): KeysPart {
   const part = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
   if (part.next <= from) throw malformed('a list of keys that does not get on');

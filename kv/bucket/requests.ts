@@ -1,9 +1,12 @@
 /**
- * Operations and their outcomes as data, for callers on other threads than the bucket's: many in one message,
+ * Operations and their outcomes as data, and their encoding for callers on other threads than the bucket's. Each
+ * message carries a batch:
  *
- *   { run, Client, Bytes }         Bytes: id, kind, key, time, ... one operation after the other
- *   { cancel, Client, [Id, ...] }
- *   { outcomes, Bytes }            Bytes: id, kind, result, cell, ...
+ * ```
+ * { run, Client, Bytes }         Bytes: id, kind, flags, key, timeout, ... for each operation
+ * { cancel, Client, [Id, ...] }
+ * { outcomes, Bytes }            Bytes: id, kind, result, cell for each outcome
+ * ```
  */
 import { nameAtom, tuple2, tuple3, type TermWriter } from '../../runtime/internal.ts';
 import { isPid, isTagged, isTuple, type Atom, type Env, type Pid } from '../../runtime/index.ts';
@@ -39,7 +42,7 @@ interface Asked {
   readonly timeoutMs: number;
 }
 
-/** Null: the caller holds no lock for it. */
+/** `guard` is the lock and token of a fenced write, or null. */
 interface Guarded extends Asked {
   readonly guard: Guard | null;
 }
@@ -49,16 +52,13 @@ interface Urgency {
   readonly isUrgent?: boolean | undefined;
 }
 
-/** What any thread of the node can ask for. */
+/** The operations that any thread of the node can request. */
 export type OperationRequest =
   | (Guarded & { readonly kind: 'put'; readonly value: string; readonly lifetime: Lifetime | null })
-  /** A put whose result says whether this very put created the key. */
+  /** A put whose result says whether this operation created the key. */
   | (Asked & { readonly kind: 'claim'; readonly value: string; readonly lifetime: Lifetime | null })
   | (Asked & Urgency & { readonly kind: 'get' })
-  /**
-   * Writes a register if its cell is as expected; the result is what was done (`Written`), the outcome's cell the
-   * present one.
-   */
+  /** Writes a register if its cell is as expected. The outcome has a `Written` as its result, and the current cell. */
   | (Guarded & {
       readonly kind: 'write';
       readonly value: string | null;
@@ -66,15 +66,18 @@ export type OperationRequest =
       readonly expected: Expected;
     })
   | (Guarded & { readonly kind: 'touch'; readonly lifetime: Lifetime | null })
-  /** Raises the token that the key remembers, and leaves its value. */
+  /** Raises the token in the key's fencing record without changing its value. */
   | (Asked & { readonly kind: 'fence'; readonly guard: Guard });
 
-/** What only callers on the proposer's own thread can ask for: functions do not travel. */
+/** The operations for callers on the proposer's thread. They include `change`, because a function cannot be sent. */
 export type LocalRequest = OperationRequest | (Asked & Urgency & { readonly kind: 'change'; readonly change: Change });
 
 /**
- * `ended`: the proposer ended, or there is none now, and the operation did not take effect: its successor may be asked.
- * `lost`: it ended after the operation had begun to take effect. `refused`: the bucket cannot store such a key.
+ * The outcome of an operation. In addition to the outcomes of the protocol, there are:
+ *
+ * - `ended`: the proposer exited (`wasRunning`) or is not running. The operation had no effect and can be retried.
+ * - `lost`: the proposer exited, and the operation may have taken effect.
+ * - `refused`: the backend cannot store the key.
  */
 export type Settled =
   Outcome | { readonly kind: 'ended'; readonly wasHere: boolean } | { readonly kind: 'lost' } | Refusal;
@@ -88,7 +91,7 @@ export const ENDED: Settled = { kind: 'ended', wasHere: true };
 export const LOST: Settled = { kind: 'lost' };
 export const ABSENT: Settled = { kind: 'ended', wasHere: false };
 
-/** Gets the outcome of an operation, once. */
+/** Receives the outcome of an operation, exactly once. */
 export type Settle = (settled: Settled) => void;
 
 const RUN: Atom = nameAtom('$run');
@@ -133,9 +136,7 @@ function changeOf(request: ChangeRequest): Change {
   }
 }
 
-/**
- * The version of the cell that answers a put is the ballot that created it: one of this operation, or somebody else's.
- */
+/** A cell records the ballot that created it, so a put created the key if that ballot is one of its own. */
 function createClaim(
   key: string,
   value: string,
@@ -197,7 +198,7 @@ export function isRunTerm(term: unknown): term is readonly [Atom, Pid, Uint8Arra
   return isTagged(term, RUN, 3) && isPid(term[1]) && term[2] instanceof Uint8Array;
 }
 
-/** Throws `bad_frame`. */
+/** Decodes a batch of operations. @throws `bad_frame` */
 export function readRuns(
   bytes: Uint8Array,
   take: (id: number, request: OperationRequest, isCancellable: boolean) => void,
@@ -255,7 +256,7 @@ const OUTCOME_KINDS: readonly Settled['kind'][] = [
   'refused',
 ];
 
-/** A put's result is the value of its cell, which does not go twice. */
+/** Appends an outcome. The result of a put is omitted, because it equals the value of the cell. */
 export function pushOutcome(writer: TermWriter, id: number, outcome: Settled, isPut: boolean): void {
   writeCount(writer, id);
   writer.u8(OUTCOME_KINDS.indexOf(outcome.kind));

@@ -1,15 +1,19 @@
 /**
- * Register messages between nodes. What a proposer says to one acceptor in a turn travels as one message, and so do an
- * acceptor's replies:
+ * The encoding of register messages between nodes. A proposer's requests to one acceptor travel in batches, and so do
+ * the replies:
  *
- *   { Version, request, From, Seal, Ticket, Epoch, Proposer, Bytes }     Bytes: code, round, key, ... for each request
- *   { Version, reply, Ticket, Place, Epoch, Clock, Bytes }             Bytes: code, round, ...
+ * ```
+ * { Version, request, From, RecipientId, Nonce, Epoch, Proposer, Bytes }   Bytes: code, round, key, ... per request
+ * { Version, reply, Nonce, Place, Epoch, Clock, Bytes }                    Bytes: code, round, ... per reply
+ * ```
  *
- * The ticket is a random number that the proposer gives to this member alone: only who has it can answer for the
- * member, whatever others send. The seal says whom the sender means: a member of another cluster, another directory or
- * another bucket that has the same name refuses the batch. All ballots that a batch asks about are (Epoch, round,
- * Proposer), so only the round is repeated; a reply goes to the pid that asked, whose proposer number is its own. The
- * parts and their strictness are in fields.ts.
+ * - `Nonce` is a random number that the proposer reveals only to this member, so no other node can forge its replies.
+ * - `RecipientId` identifies the intended member. A node with the same name but another cluster, data directory or
+ *   bucket refuses the batch.
+ * - All ballots in a batch share `Epoch` and `Proposer`, so each request carries only its round. Replies go to the pid
+ *   `From`, which knows its own proposer number.
+ *
+ * kv/storage/fields.ts encodes and validates the individual fields.
  */
 import { isPid, isTuple, tuple, type Atom, type Env, type Pid, type RemoteName } from '../../runtime/index.ts';
 import { nameAtom, type TermWriter } from '../../runtime/internal.ts';
@@ -40,11 +44,11 @@ import {
 } from '../storage/fields.ts';
 import { assertCell } from '../storage/storable.ts';
 
-/** Of one batch, beside `chosen`. Acceptors take no more: a few bytes may ask for a megabyte. */
+/** The most requests in a batch, not counting hints. Acceptors enforce it, because each reply may be a megabyte. */
 export const REQUESTS_MAX = 64;
 /**
- * The most `chosen` that are read of one batch, since each may make the acceptor unpack a block of 1 MiB. The rest are
- * ignored. That is safe: they are only hints, and any of them may be lost on its way.
+ * The most `chosen` hints that are read from one batch, because each may make the acceptor unpack a block of 1 MiB.
+ * Ignoring the rest is safe, since the protocol allows any hint to be lost.
  */
 export const HINTS_MAX = 256;
 
@@ -69,12 +73,12 @@ const OLD_EPOCH = 6;
 const BEHIND = 7;
 const INACTIVE = 8;
 
-/** One small number for the member that requests are meant for. */
+/** A 31-bit hash that identifies a member of a bucket in a cluster. */
 export function sealOf(cluster: string, bucket: string, { name, id }: Member): number {
   return hashText([cluster, bucket, name, id].join('\n')) >>> 1;
 }
 
-/** Who is asked: the very incarnation, and what only it is told. */
+/** The two numbers with which a proposer addresses one member. */
 export interface Addressee {
   readonly seal: number;
   readonly ticket: number;
@@ -88,13 +92,13 @@ export function replyTerm(ticket: number, place: number, epoch: number, clock: n
   return tuple(PROTOCOL_VERSION, REPLY, ticket, place, epoch, clock, bytes);
 }
 
-/** Nobody can guess it. */
+/** Returns an unpredictable 53-bit number. */
 export function createTicket(env: Env): number {
   const bytes = env.randomBytes(7);
   return bytes.reduce((number, byte) => number * 256 + byte, 0) % 2 ** 53;
 }
 
-/** A member that was given a ticket. */
+/** A member on another node. `to` is the name of its acceptor. */
 export interface FarMember extends Addressee {
   readonly to: RemoteName;
 }
@@ -106,7 +110,7 @@ export interface RequestBatch {
   readonly epoch: number;
   readonly proposer: number;
   readonly bytes: Uint8Array;
-  /** Of the rest of a batch: how many requests were before it. */
+  /** Set on the rest of a partly answered batch: the number of requests that were already read. */
   readonly taken?: number;
 }
 
@@ -119,8 +123,9 @@ export interface ReplyBatch {
 }
 
 /**
- * The batch in a message, or null when it is something else. Throws `bad_frame`, also for another version of the
- * protocol.
+ * Returns the batch of requests in a message, or null for any other message.
+ *
+ * @throws `bad_frame` if the batch is malformed or has another protocol version
  */
 export function readRequestTerm(term: unknown): RequestBatch | null {
   if (!isTuple(term) || term[1] !== REQUEST) return null;
@@ -169,7 +174,7 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
     }
     case 'accept':
       pushHead(writer, ACCEPT, ballot, key);
-      // how far the next ballot is above this one
+      // The next ballot is encoded as its distance from this one, and 0 means that there is none.
       writeCount(writer, message.next === null ? 0 : message.next.round - ballot.round);
       return writeCell(writer, message.cell);
     case 'read':
@@ -194,7 +199,7 @@ function pushHead(writer: TermWriter, code: number, { round }: Ballot, key: stri
   writeText(writer, key);
 }
 
-/** The requests of a batch in turn. Returns the bytes read. Throws `bad_frame`. */
+/** Passes the requests of a batch to `take` until `isEnough` is true. Returns the bytes read. @throws `bad_frame` */
 export function readRequests(
   batch: RequestBatch,
   take: (message: RegisterRequest) => void,
@@ -251,7 +256,7 @@ const REPLY_CODES: Readonly<Record<RegisterReply['kind'], number>> = {
   inactive: INACTIVE,
 };
 
-/** Appends a reply of the acceptor at the batch's place, epoch and clock. */
+/** Appends a reply. The member's index, epoch and clock are in the header of the batch. */
 export function pushReply(writer: TermWriter, message: RegisterReply): void {
   writer.u8(REPLY_CODES[message.kind]);
   writeCount(writer, message.ballot.round);
@@ -265,14 +270,16 @@ export function pushReply(writer: TermWriter, message: RegisterReply): void {
   } else if (message.kind === 'oldEpoch') writer.term(message.config);
 }
 
-/** What a reply is an answer to. */
+/** An attempt that is waiting for replies. */
 export interface Asked {
   readonly ballot: Ballot;
 }
 
 /**
- * The replies of a batch, by what was asked in each round. Those to rounds that are over are left out, except for what
- * they say about epochs: that is worth knowing always. Throws `bad_frame`.
+ * Passes the replies of a batch to `take`. `pending` holds the running attempts by round. A reply to any other round is
+ * only reported to `onLate`, unless it signals an epoch mismatch, which is always relevant.
+ *
+ * @throws `bad_frame`
  */
 export function readReplies(
   batch: ReplyBatch,
@@ -335,7 +342,10 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
   }
 }
 
-/** What a put of a new key creates, without a guard: everything but value and lifetime follows from the ballot. */
+/**
+ * Whether the cell comes from an unfenced put of a new key. Only its value and lifetime need to be sent, because the
+ * rest follows from the ballot.
+ */
 function isNewCell(cell: Cell, b: Ballot): boolean {
   const isNew = cell.once && cell.history.length === 0 && sameBallot(cell.created, b) && isZero(cell.historyCut);
   return isNew && cell.guard === undefined && cell.value !== null;

@@ -1,19 +1,19 @@
-/** Helpers for the messages that the processes of the store receive from other nodes and send within their node. */
+/** The registered names of the store's node-wide processes, and helpers that send casts and log messages to them. */
 import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
 import { GEN_CAST, nameAtom, nobodyOf, tuple2, type Scheduler } from '../../runtime/internal.ts';
 
 /** The registered name of the cluster service. */
 export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
-/** Registered when the node begins to stop: all threads see it at once. */
+/** This name is registered when the node begins to stop, which all threads can see immediately. */
 export const STOPPING = 'Paxtor.Stopping';
 
-/** The store writes its own messages, and logs them under a code for the subsystem. */
+/** The log codes of the store's subsystems. The reporting code supplies the message text. */
 export const STORE_LOG_CODES = ['bucket_error', 'cluster_error', 'watch_error'] as const;
 export type StoreLogCode = (typeof STORE_LOG_CODES)[number];
 
 /**
- * Takes a message from another node. One that is malformed, or of another version of the protocol, is dropped and said
- * so once: it must not end a process that holds votes.
+ * Runs the handler of a message from another node. A message that is malformed or has another protocol version is
+ * dropped and logged, because it must not crash a process that votes.
  */
 export function takeOrDrop(self: Self, bucket: string, take: () => void): void {
   try {
@@ -28,18 +28,18 @@ export function takeOrDrop(self: Self, bucket: string, take: () => void): void {
   }
 }
 
-/** As a process sends it that has no `self` at hand. */
+/** The term that `GenServer.cast` sends, for senders that deliver it themselves. */
 export function castTerm(message: unknown): unknown {
   return tuple2(GEN_CAST, message);
 }
 
-/** Dropped when nobody has the name: whoever takes it asks again when it is back. */
+/** Casts to a registered name. The message is dropped if the name is not registered. */
 export function castTo(self: Self, name: Atom, message: unknown): void {
   const pid = self.whereis(name);
   if (pid !== undefined) self.send(pid, castTerm(message));
 }
 
-/** For the log of the node, sparingly, from code without a process. */
+/** Logs a problem through the cluster service, which limits repeated messages. The caller need not be a process. */
 export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): void {
   const to = at.whereis(CLUSTER);
   if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', code, text }));
@@ -47,7 +47,9 @@ export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): vo
 
 export const START_WATCH: Atom = nameAtom('$start');
 
-/** Reports to node/start-watch.ts that the start has reached a step that waits for `what`. It has no effect later. */
+/**
+ * Reports to node/start-watch.ts that startup has reached a step that waits for `what`. After startup it does nothing.
+ */
 export function reportStartStep(at: Scheduler, what: string): void {
   const watch = at.whereis(START_WATCH);
   if (watch !== undefined) at.send(nobodyOf(at), watch, what);

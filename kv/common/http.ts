@@ -1,4 +1,4 @@
-/** HTTP servers that strangers can reach: they take neither the node's file handles nor its memory. */
+/** HTTP servers for untrusted clients, with limits that protect the node's file descriptors and memory. */
 import { once } from 'node:events';
 import type { RequestListener, Server } from 'node:http';
 import type { Socket } from 'node:net';
@@ -7,7 +7,9 @@ import { importHttp } from '../../runtime/internal.ts';
 
 const CONNECTIONS_MAX = 100;
 const HEADERS_MS = 5000;
-/** Of what a connection has sent and got no answer to. Each request has a line, and so has each chunk of a body. */
+/**
+ * The limits on a connection's unanswered input. Lines are counted because each request and each body chunk has one.
+ */
 const UNANSWERED_MAX: Readonly<Input> = { requests: 10, lines: 128, bytes: 128 * 1024 };
 
 const CODES: Readonly<Record<string, string>> = {
@@ -23,8 +25,9 @@ interface Input {
 }
 
 /**
- * It does not keep a program alive that is done. When it is full, who has been silent for longest makes room.
- * Connections are kept: so a node without a free file handle can still be looked at.
+ * Creates a server that does not keep the OS process alive. At the connection limit, it closes the connection that has
+ * been idle the longest. Connections are kept alive, so that a node without free file descriptors can still be
+ * inspected.
  */
 export async function createBoundedServer(onRequest: RequestListener): Promise<Server> {
   const { createServer } = await importHttp();
@@ -50,7 +53,9 @@ export async function createBoundedServer(onRequest: RequestListener): Promise<S
   return server.unref();
 }
 
-/** Rejects with `port_in_use`, `system_limit` or `badarg`; `what` is how the caller asked for it. */
+/**
+ * Starts listening. `what` names the option in error messages. Rejects with `port_in_use`, `system_limit` or `badarg`.
+ */
 export async function listenHttp(
   server: Server,
   what: string,
@@ -61,13 +66,16 @@ export async function listenHttp(
     const text = `${what}: ${host ?? ''}:${port} cannot be listened on: ${help}`;
     throw new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error });
   };
-  // workers of node:cluster would share it
+  // Without `exclusive`, the workers of node:cluster would share the port.
   await once(server.listen({ port, host, exclusive: true }), 'listening').catch(refuse);
-  // a failed accept loses that connection, not the program
+  // A failed accept loses one connection, and must not crash the application.
   server.on('error', () => undefined);
 }
 
-/** Before Node's parser: that makes thousands of requests of one read, also when the first has closed the socket. */
+/**
+ * Checks the limits before Node's HTTP parser sees the input. The parser can turn one read into thousands of requests,
+ * and continues even after the first of them has closed the socket.
+ */
 function limitInput(socket: Socket): Input {
   const input = { requests: 0, lines: 0, bytes: 0 };
   const parsers = socket.listeners('data');

@@ -1,4 +1,4 @@
-/** Names and numbers in a sentence. */
+/** Formats lists of node names and counts for messages. */
 
 export function list(names: readonly string[]): string {
   if (names.length === 0) return 'no node';
@@ -6,7 +6,7 @@ export function list(names: readonly string[]): string {
   return `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
 }
 
-/** "1 is", "2 are" */
+/** A count with the singular or plural word, such as "1 is" or "2 are". */
 export function counted(count: number, one: string, many: string): string {
   return `${count} ${count === 1 ? one : many}`;
 }

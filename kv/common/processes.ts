@@ -46,7 +46,7 @@ export async function inCallerOrHelper<T>(
   });
 }
 
-/** Waits without taking a message. It never resolves if the process exits meanwhile. */
+/** Sleeps without consuming a message. The promise never resolves if the process exits meanwhile. */
 export async function sleepInProcess(self: Self, ms: number): Promise<void> {
   await self.receive(() => false, { timeoutMs: ms, otherwise: null });
 }

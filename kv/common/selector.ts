@@ -1,16 +1,19 @@
 /**
- * Which keys somebody watches: one, or all that begin with a prefix. Decided on the canonical encoding, in which the
- * first elements of a tuple or list are the first bytes after its head: every element says where it ends.
+ * Selects keys for watches and listings: either one key, or all keys with a prefix.
  *
- * - a string: the keys that are strings and begin with it; not bytes, nor strings with half a surrogate pair;
- * - a tuple: the tuples whose first elements are those of the prefix; a tuple of nothing: all tuples;
- * - an array: the arrays whose first elements are those of the prefix; an empty one: all arrays.
+ * - A string prefix selects the string keys that begin with it. It never selects binary keys, or strings with a lone
+ *   surrogate.
+ * - A tuple selects the tuples that begin with its elements. The empty tuple selects all tuples.
+ * - An array selects the arrays that begin with its elements. The empty array selects all arrays.
+ *
+ * Matching works on the canonical encoding. Elements are self-delimiting, so the first elements of a tuple or list are
+ * a byte prefix of what follows its header.
  */
 import { addTo, canonicalKey, nameAtom, removeFrom } from '../../runtime/internal.ts';
 import { encodeKey, invalid, type Checked } from '../key.ts';
 import { isText, union, type Shape } from './shape.ts';
 
-/** The encoding of the key, or of the prefix. */
+/** Both `key` and `prefix` are in the canonical encoding. */
 export type Selector =
   { readonly kind: 'key'; readonly key: string } | { readonly kind: 'prefix'; readonly prefix: string };
 
@@ -23,10 +26,10 @@ const SMALL_TUPLE = 'h';
 const LARGE_TUPLE = 'i';
 const LIST = 'l';
 const NIL = 'j';
-/** Values that Erlang has not are tuples with this mark: a Date is no tuple for its owner. */
+/** The tag of the tuples that encode JavaScript-only values, such as a Date. A tuple prefix must not select those. */
 const MARK: string = canonicalKey(nameAtom('$js'));
 
-/** `path` names the prefix in what is refused. */
+/** Validates and encodes a prefix. `path` names the prefix in errors. */
 export function createPrefix(prefix: unknown, path: string): Checked<Selector> {
   const encoded = encodeKey(prefix);
   if (!encoded.ok) return invalid(encoded.path.replace('key', path), encoded.message);
@@ -37,7 +40,7 @@ export function createPrefix(prefix: unknown, path: string): Checked<Selector> {
   return { ok: true, value: { kind: 'prefix', prefix: key } };
 }
 
-/** What every key has in it that is selected. */
+/** A string that every selected key contains. For a prefix, it is the beginning of the key's `bodyOf`. */
 export function commonPart(selector: Selector): string {
   if (selector.kind === 'key') return selector.key;
   const { prefix } = selector;
@@ -62,17 +65,17 @@ export function selectsOf(selector: Selector): Selects {
   }
 }
 
-/** What a key is compared by: those that a prefix selects begin with its `commonPart` here. */
+/** An encoded key without its header. */
 export function bodyOf(key: string): string {
   return key.slice(headSize(key));
 }
 
-/** Prefixes that differ only behind so many characters are tried one by one. */
+/** Only this many characters of a prefix are indexed. Prefixes that differ later are tested one by one. */
 const INDEXED_MAX = 256;
 
-/** Of thousands who each have a prefix, finds the few that may mean a key. */
+/** An index of items by prefix. Among thousands of prefixes, it finds the few that may select a key. */
 export class Prefixes<T> {
-  /** By the length of what they begin with, and by that. */
+  /** The items by the length of their indexed prefix, and then by that prefix. */
   readonly #lengths: Map<number, Map<string, Set<T>>> = new Map();
 
   add(selector: Selector, item: T): void {
@@ -102,7 +105,7 @@ function beginsWith(tag: string, elements: string): Selects {
   return (key) => key.startsWith(tag) && key.startsWith(elements, headSize(key));
 }
 
-/** How long the tag and the size of a binary, tuple or list are. */
+/** The length of the header of a binary, tuple or list: its tag and its size field. */
 function headSize(key: string): number {
   return key.charAt(0) === SMALL_TUPLE ? 2 : 5;
 }

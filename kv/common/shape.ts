@@ -1,7 +1,4 @@
-/**
- * Shapes of what other processes say: small checks that are put together. What a well-shaped term means is not judged
- * here.
- */
+/** Composable validators for the structure of messages from other processes. They do not check what a message means. */
 import { isPid, isTuple } from '../../runtime/index.ts';
 import { isName } from '../key.ts';
 
@@ -18,13 +15,13 @@ export function object(fields: Readonly<Record<string, Shape>>): Shape {
   return (value) => isObject(value) && checks.every(({ name, is }) => is(value[name]));
 }
 
-/** No other fields: for what is saved, or sent on, as it came. */
+/** Like `object`, but refuses other fields. Use it for terms that are stored or forwarded unchanged. */
 export function exactly(fields: Readonly<Record<string, Shape>>): Shape {
   const hasAll = object(fields);
   return (value) => hasAll(value) && Object.keys(value as object).every((name) => Object.hasOwn(fields, name));
 }
 
-/** One of these kinds, each with its other fields. */
+/** A discriminated union. `kinds` maps each value of the `kind` field to the other fields. */
 export function union(
   kinds: Readonly<Record<string, Readonly<Record<string, Shape>>>>,
   shapeOf: typeof object = object,

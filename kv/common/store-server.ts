@@ -1,6 +1,7 @@
 /**
- * A server of the store. A malformed message must not crash it, so calls and casts are checked against `asks` and
- * `tells` before they are handled. Each server decodes its other messages strictly in `handleInfo`.
+ * The base class of the store's servers. A malformed message must not crash a server, so calls and casts are checked
+ * against `callShape` and `castShape` before they are handled. Each server decodes its other messages strictly in
+ * `handleInfo`.
  */
 import { Exit } from '../../runtime/index.ts';
 import { innerOf, nameAtom, tuple2 } from '../../runtime/internal.ts';
@@ -30,12 +31,11 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
   unknown,
   InitArgs
 > {
-  /** The shape of all its calls, and of its casts. */
   protected abstract readonly asks: Shape;
   protected abstract readonly tells: Shape;
   #refusedCount = 0;
 
-  /** As `init`, `handleCall` and `handleCast` of any server. */
+  /** Subclasses implement these three methods instead of `init`, `handleCall` and `handleCast`. */
   protected abstract begin(args: InitArgs): MaybePromise<InitResult<State>>;
   protected abstract onCall(
     request: RequestOf<Requests>,
@@ -75,7 +75,7 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
   }
 }
 
-/** What is for the operator to mend is no crash: the start fails with its words, and without a report. */
+/** A problem with the data directory is for the operator to fix, so the start fails without a crash report. */
 function refuseStart(error: unknown): InitResult<never> {
   if (!(error instanceof StateError)) throw error;
   return Next.fail(tuple2(Exit.shutdown, error));

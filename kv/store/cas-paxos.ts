@@ -1,13 +1,11 @@
 /**
- * CASPaxos: registers that change. A change is a function of the present value, atomic per key: between the value it
- * saw and the value it wrote nobody else wrote.
+ * `CASPaxos`, and the atomic read-modify-write behind `kv.update` and `kv.compareAndSet`. There are two paths:
  *
- * - On the thread that runs the bucket the function runs inside the proposer's step: the next change of the same key by
- *   the same proposer is one round trip, other changes two.
- * - A function does not travel. On another thread it runs there, on the cell that the thread saw last or reads, and the
- *   proposer gets data: this value, if the newest change of the cell is still that one. If not, it answers with the
- *   present cell, and the function runs again.
- * - null stands for "nothing is there", for the function and for what it gives: a change to null ends the key.
+ * - On the bucket's thread, the change function runs inside the proposer's step. A change takes two round trips, or one
+ *   if the same proposer made the previous change of the key.
+ * - A function cannot be sent to another thread. So on any other thread it runs locally, on a cached or freshly read
+ *   cell, and the result is written with a compare-and-swap. If the cell has changed, the proposer returns the current
+ *   cell and the function runs again.
  */
 import { isAsyncFunction } from 'node:util/types';
 import { runningScheduler, type Scheduler } from '../../runtime/internal.ts';
@@ -36,33 +34,42 @@ import { pause } from '../common/waiting.ts';
 import { ThreadCache } from './thread-cache.ts';
 import { KeyTurn } from '../common/key-queue.ts';
 
+/** Computes the result of `CASPaxos.changeQuery` from the new value, which is null if the key does not exist. */
 export type QueryFunction<T, R> = (value: T | null) => R;
 
-/** Of so many swaps one leaves the way to others for a moment. Not each: what it expects grows old meanwhile. */
+/**
+ * One in this many compare-and-swap attempts is preceded by a random pause, which lets competing writers finish.
+ * Pausing before every attempt would let the expected cell go stale.
+ */
 const EAGER_SWAPS = 5;
 const PAUSE_MS_MAX = 20;
 
 /**
- * The cells that this thread saw last: the next change of such a key saves a read. A cell holds a value of up to 1
+ * The cells that this thread saw last, which save the next change a read. The cache is small because a value can be 1
  * MiB.
  */
 const cells: ThreadCache<Cell | null> = new ThreadCache(200);
 
 /**
- * Changes the value of a key to `change(value)` and resolves to `query(newValue)`. Reading is the change `x => x`, of
- * any key.
+ * Atomically replaces the value of a key with `change(value)`, and resolves to `query(newValue)`. The change `x => x`
+ * is a linearizable read, and also works on write-once keys.
  *
  * ```ts
  * const visits = await CASPaxos.changeQuery('visits', (n: number | null) => (n ?? 0) + 1, (n) => n);
  * ```
  *
- * `change` gets null when there is no value. It must be pure and synchronous; it may run more than once, and only what
- * it gave the last time counts. What it throws rejects, and nothing is written. `query` runs once, when the change is
- * done.
+ * `change` receives null if the key does not exist, and returns null to delete the key. It must be synchronous and free
+ * of side effects, because it runs again after a conflict. If it throws, the call rejects with that error and nothing
+ * is written. `query` runs once, after the change.
  *
- * Rejects with StoreError: `write_once` for a key that was put, `query_failed` (outcome `applied`) when `query` threw,
- * `no_quorum` and `timeout` when nothing was done, `unknown` when time is up, or nodes were lost, and it may take
- * effect.
+ * Rejects with a `StoreError`:
+ *
+ * - `no_quorum` or `timeout`: nothing was written.
+ * - `unknown`: the timeout expired or a node failed after the change was sent, so it may still take effect.
+ * - `write_once`: the key was created by `PaxosKV.put`.
+ * - `invalid_value`: the key, the new value or an option is invalid.
+ * - `fenced` or `lock_lost`: the lock in `holding` is no longer held, and nothing was written.
+ * - `query_failed`: the change was applied, and then `query` threw. The error is in `cause`.
  */
 async function changeQuery<T = unknown, R = T | null>(
   key: unknown,
@@ -80,16 +87,21 @@ async function changeQuery<T = unknown, R = T | null>(
   }
 }
 
+/**
+ * Registers that are changed by functions, as described by Rystsov in "CASPaxos: Replicated State Machines without
+ * logs" (2018). The API follows the Gryadka library. `kv.update` is the same operation without the query
+ * function.
+ */
 export const CASPaxos: { readonly changeQuery: typeof changeQuery } = { changeQuery };
 
 function refused(message: string): StoreError {
   return new StoreError('invalid_value', 'not-applied', `CASPaxos.changeQuery: ${message}`);
 }
 
-/** What a change came to: the value, and whether it had to be written. */
+/** The result of a successful change: the encoded value, and whether it was written. */
 export type Changed = Applied & { readonly kind: 'keep' | 'write' };
 
-/** The change behind every function of registers; `of` names the caller in what is refused. */
+/** Applies a change function to a key atomically. `operation` names the public function in errors. */
 export async function changeRegister(
   of: string,
   key: unknown,
@@ -100,7 +112,7 @@ export async function changeRegister(
   const { bucket, guard } = read;
   if (typeof change !== 'function')
     throw new StoreError('invalid_value', 'not-applied', `${of}: change must be a function of the present value`);
-  // not called: what follows its first `await` would be done although the change is refused
+  // An async function is refused without calling it. Otherwise its body would keep running after the refusal.
   if (isAsyncFunction(change)) throw notAtOnce();
   const encoded = accepted(of, encodeKey(key));
   return await asOperation(bucket, 'change', key, () =>
@@ -119,7 +131,7 @@ function unlessFailed(applied: Applied): Changed {
   return applied;
 }
 
-/** An applied change has its result, although others have changed the key since. */
+/** A change that took effect keeps its result, even if the key has been overwritten since. */
 const asApplied = plain(({ result }) => result as Applied);
 const asDone = plain((outcome: Done) => outcome);
 
@@ -146,7 +158,10 @@ async function changeHere(
   return (await runHere(at, bucket, request, options, asApplied)) ?? changeBySwaps(at, target, change, options);
 }
 
-/** On a thread without the key's proposer. Only those that write take turns: reads run side by side. */
+/**
+ * Runs the change function on this thread and writes its result with a compare-and-swap. Changes that write take turns
+ * per key, and changes that write nothing run concurrently.
+ */
 async function changeBySwaps(
   at: Scheduler,
   { bucket, key, lifetime, guard, deadline }: Target,
@@ -168,7 +183,7 @@ async function changeBySwaps(
       const applied = applyChange(change, cell);
       if (applied.kind !== 'write') {
         if (isPresent) return applied;
-        cell = undefined; // what this thread saw last may be old: only what is there now may be answered
+        cell = undefined; // The cached cell may be stale, and a result without a write must come from a current read.
         continue;
       }
       if (!turn.take()) {
@@ -202,7 +217,7 @@ async function changeBySwaps(
   }
 }
 
-/** Gives up the turn before it waits for a quorum, because the callers behind it may want `no_quorum` at once. */
+/** Releases the turn before it waits for a quorum, because the callers behind it may want `no_quorum` at once. */
 async function swapOrWait(
   { env }: Scheduler,
   bucket: string,

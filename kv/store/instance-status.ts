@@ -1,7 +1,4 @@
-/**
- * How far a key is on each member of its bucket, for those who want to see the protocol at work, or why an operation
- * waits.
- */
+/** `PaxosKV.instanceStatus`: shows the state of a key's Paxos instance on each member, for teaching and debugging. */
 import { runningScheduler } from '../../runtime/internal.ts';
 import { collectInstance } from '../bucket/collect-keys.ts';
 import { encodeKey } from '../key.ts';
@@ -12,21 +9,29 @@ import { refuseUnanswered } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
 import { within } from '../common/waiting.ts';
 
+/**
+ * The state of a key on one member. `nil` means that the member holds no value, `accepted` that it has accepted one,
+ * and `committed` that it knows its value to be chosen.
+ */
 export type ReplicaStatus =
   | Omit<Exclude<InstanceStatus, { readonly kind: 'nil' }>, 'value'>
   | { readonly kind: 'nil' }
   /** The member is not connected, or does not answer. */
   | { readonly kind: 'unknown' };
 
+/** The result of `PaxosKV.instanceStatus`. The map is keyed by node name. */
 export type StatusResult = { readonly ok: true; readonly value: ReadonlyMap<string, ReplicaStatus> } | Failed | Refused;
 
 /**
- * The status of a key on every member, by node name, each as that member sees it now: no agreement is made or awaited.
- * `no_quorum` when this node does not know the members yet, or time is up. Rejects with `aborted`.
+ * Returns the state of a key on every member, by node name. Each member reports its local state, so the result is not
+ * linearizable and needs no quorum.
  *
  * ```ts
  * console.log(await PaxosKV.instanceStatus('leader'));
  * ```
+ *
+ * The result is the error `no_quorum` if this node does not know the members yet or the timeout expires. The call
+ * rejects only with `aborted`.
  */
 export function instanceStatus(key: unknown, options: StatusOptions = {}): Promise<StatusResult> {
   return findStatus(key, options).catch(asFailed);

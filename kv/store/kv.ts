@@ -1,4 +1,9 @@
-/** `kv`: the key-value API for values that change. Each key is a register with its own consensus instance. */
+/**
+ * `kv`: the key-value API for values that change. Each key is a register with its own consensus instance.
+ *
+ * This directory holds the public APIs of the store. Each operation on a key is linearizable. There are no multi-key
+ * transactions, and listings are not snapshots.
+ */
 import { AsyncResource } from 'node:async_hooks';
 import { Anew, AS_IT_IS, type ChangeFunction } from '../bucket/operations/apply-change.ts';
 import { changeRegister } from './cas-paxos.ts';

@@ -1,14 +1,4 @@
-/**
- * PaxosKV: write-once keys that the whole cluster agrees on.
- *
- * - `put` answers what the cluster chose: the first value wins, and everybody who ever puts or gets the key gets that
- *   same value, until one of the key's lifetimes ends.
- * - Without a quorum of the bucket's members operations answer `no_quorum`, unless they may have taken effect: then
- *   they go on, and answer `unknown` when their time is up.
- * - Callable from processes, from any code of a program that runs a node, and from every thread.
- *
- * On the bucket's own thread a call costs no message; from another thread one there and one back.
- */
+/** `PaxosKV`: write-once keys with tagged results, and key listings. */
 import { presentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
 import { isAtom, type Atom, type Pid } from '../../runtime/index.ts';
 import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
@@ -58,22 +48,27 @@ async function putWith<T>(key: Key, value: string, options: PutOptions): Promise
 }
 
 /**
- * Associates a key with a value unless it has one. Resolves to the value that the cluster chose, which is the first
- * one: its type is what the callers of this key agree on.
+ * Sets the value of a key unless it already has one. Resolves to `{ ok: true, value, token }` with the value that the
+ * cluster chose, which is another caller's value if that caller was first.
  *
  * ```ts
  * const put = await PaxosKV.put('leader', 'anna');
  * if (put.ok) console.log(put.value);
  * ```
  *
- * What prevents that is a result too, `{ ok: false, error, outcome }`; the codes are those of StoreError. When time is
- * up (`timeoutMs`, 10 s by default) and nothing was done it is `no_quorum` or `timeout`; when it may still take effect,
- * also because nodes were lost, `unknown`. Rejects only with `aborted`, and with `no_quorum` where `noQuorum: 'fail'`
- * asks for it.
+ * A failure resolves to `{ ok: false, error, outcome, message }`. The main errors are:
  *
- * With `holding` the key remembers the lock under which it was made. That matters when it has ended: then a holder that
- * wakes up late cannot make it anew (`fenced`). As long as the key is there a put changes nothing, and tells everybody
- * what is there.
+ * - `no_quorum` or `timeout`: nothing was written.
+ * - `unknown`: the timeout expired or a node failed after the value was sent, so it may still be chosen.
+ * - `invalid_value`: the key, the value or an option is invalid. A key and a value may each have up to 1 MiB when
+ *   encoded.
+ * - `write_once`: the key is a register, such as one written by `kv.set`.
+ * - `fenced` or `lock_lost`: the lock in `holding` is no longer held.
+ *
+ * The call rejects only with `aborted`, and with `no_quorum` if `noQuorum` is `'fail'`.
+ *
+ * With `holding`, a former lock holder cannot recreate a key that a later holder created and that has since been
+ * deleted. A put on an existing key writes nothing, so it is never `fenced`.
  */
 function put<T = unknown>(key: unknown, value: T, options: PutOptions = NO_OPTIONS): Promise<PutResult<T>> {
   const encoded = encodeKey(key);
@@ -93,20 +88,24 @@ function put<T = unknown>(key: unknown, value: T, options: PutOptions = NO_OPTIO
 }
 
 /**
- * The value of a key, or of a register; `default` when there is none. A get may finish an unfinished put. Fails as
- * `put` does.
+ * Reads a key, which may be write-once or a register. Resolves to `{ ok: true, value, token }`. If the key does not
+ * exist, the result is the error `not_found`, or the value of the `default` option.
  *
  * ```ts
  * const leader = await PaxosKV.get('leader');
  * console.log(leader.ok ? leader.value : leader.error);
  * ```
+ *
+ * The read is linearizable, and may complete a put that another node left unfinished. Failures are reported as for
+ * `put`.
  */
 function get<T = unknown>(key: unknown, options: GetOptions<NoInfer<T>> = NO_OPTIONS): Promise<GetResult<T>> {
   return lookUp<T>(key, options, (cell) => found(decodeValue(cell.value) as T, cell));
 }
 
 /**
- * The pid that a key is bound to; `not_found` (or `default`) when the key is not there or not bound to one.
+ * Returns the pid that a key is bound to by its `pid` option. If the key does not exist or has no pid, the result is
+ * `not_found` or the `default`. Failures are reported as for `get`.
  *
  * ```ts
  * const owner = await PaxosKV.pid('leader');
@@ -120,7 +119,8 @@ function pid<D = never>(
 }
 
 /**
- * The name of the node that a key is bound to; otherwise as `pid`.
+ * Returns the name of the node that a key is bound to by its `node` option. If the key does not exist or has no node,
+ * the result is `not_found` or the `default`. Failures are reported as for `get`.
  *
  * ```ts
  * const where = await PaxosKV.node('leader');
@@ -134,16 +134,18 @@ function node<D = never>(
 }
 
 /**
- * The keys of a bucket, asked of all its members that vote; with `prefix` those that begin so, as for `watch`,
- * with `limit` so many at most. Empty also without a quorum or such a bucket, unless `strict`: the result says so.
- * Wrong options reject with `invalid_value`, and a list that is not whole within `timeoutMs`, if that is given, with
- * `timeout`, as does one that waits too long behind other listings or a busy thread; with `strict` these are the
- * result. Of very many keys use `scan`.
+ * Returns the keys of a bucket, in no particular order. The list is not a snapshot. For a large bucket, use `scan`.
  *
  * ```ts
  * const jobs = await PaxosKV.keys({ prefix: 'job ', limit: 100 });
  * const all = await PaxosKV.keys('MyBucket'); // short for { bucket: 'MyBucket' }
  * ```
+ *
+ * The array is also empty if there is no quorum or the bucket does not run on this node. With `strict: true`, the call
+ * resolves to a tagged result instead, which reports these cases as `no_quorum` and `no_bucket`.
+ *
+ * Rejects with `invalid_value`, `timeout`, `no_node` or `aborted`. With `strict`, all but `aborted` are results.
+ * `timeoutMs` limits the whole listing. Without it, each page of keys may take 10 s.
  */
 function keys(bucket: string | Atom): Promise<unknown[]>;
 function keys(options?: KeysOptions & { readonly strict?: false }): Promise<unknown[]>;
@@ -168,12 +170,15 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
   return refuseUnanswered(at, bucket);
 }
 
-/** Null: too few members answer. `late`: the time is up; unless it was given, each part has all of it. */
+/**
+ * Resolves to null if too few members answer, and to `late` on a timeout. Unless the caller gave `timeoutMs`, the
+ * timeout applies to each page.
+ */
 async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   if (options.signal?.aborted === true) throw aborted('not-applied');
   const over = new AbortController();
-  // who has not had a part, nor waited for others, has had all his time for a quorum that was not there
+  // If the default timeout expires before the first page without any queueing, the cause is a missing quorum.
   let isSlow = options.timeoutMs !== undefined;
   const parts = partsOf(at, options, { signal: over.signal, stallsMsMax: Infinity, onWait: () => (isSlow = true) });
   const all: unknown[] = [];
@@ -192,14 +197,18 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
 }
 
 /**
- * The same one after the other, however many there are: a part of them is asked for when the one before was taken.
+ * Iterates over the keys of a bucket, in no particular order. Pages of keys are fetched on demand, so the bucket may
+ * have any size.
  *
  * ```ts
  * for await (const key of PaxosKV.scan({ prefix: 'session:' })) console.log(key);
  * ```
  *
- * A key that is there all the time comes once; one that comes or goes meanwhile may be among them. Throws `no_quorum`
- * when too few members answer, `timeout` when a thread of this node stands still for 30 s, `invalid_value`, `aborted`.
+ * A key that exists during the whole iteration appears exactly once. A key that is created or deleted meanwhile may or
+ * may not appear.
+ *
+ * The call throws `invalid_value` for an invalid option. The iteration throws `no_quorum` if too few members answer,
+ * `timeout` if a thread of this node is blocked for 30 s, and `no_bucket`, `no_node` or `aborted`.
  */
 function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
   const { bucket } = accepted('scan', readScanOptions(options));
@@ -237,7 +246,7 @@ function isStrict(options: unknown): boolean {
 }
 
 /**
- * System time in milliseconds.
+ * Returns the system time in milliseconds since the Unix epoch, for use with `until`.
  *
  * ```ts
  * await PaxosKV.put('code', 4711, { until: PaxosKV.now() + 60_000 });
@@ -247,6 +256,13 @@ function now(): number {
   return presentEnv().systemTime();
 }
 
+/**
+ * Write-once keys that the whole cluster agrees on. The first value that is put wins, and every `put` and `get` of the
+ * key returns that value until one of the key's lifetimes ends. For values that change, use `kv`.
+ *
+ * `put` and `get` resolve to tagged results, `{ ok: true, value }` or `{ ok: false, error, outcome }`. All functions
+ * can be called from any thread of a node, inside or outside of a process. The API follows the Elixir library PaxosKV.
+ */
 export const PaxosKV: {
   readonly put: typeof put;
   readonly get: typeof get;

@@ -1,6 +1,6 @@
 /**
- * What a thread remembers about the keys it used last, by node and bucket. Hints only: nothing is ever answered from
- * here.
+ * A bounded cache per thread and bucket, with FIFO eviction. Its entries are only hints: no result is returned from the
+ * cache without confirmation by the cluster.
  */
 import type { Scheduler } from '../../runtime/internal.ts';
 import { isBucketHere } from '../bucket/client.ts';

@@ -1,11 +1,11 @@
 /**
- * Versions of a key, each a write-once instance of its own: a version that was set never changes, and nothing removes
- * it.
+ * `Versions`: a numbered sequence of immutable values per key.
  *
- * Version `ver` of `key` is the key `tuple(atom('$version'), key, ver)` of the bucket, for those who look with
- * `PaxosKV.keys` or `get`. Which version is the latest is known from a register beside them, `tuple(atom('$versions'),
- * key)`: a version is announced there before it is written, so that no written one is unknown, and later announcements
- * say which are known to be written. A writer that ended in between leaves a hole, which `latest` skips.
+ * Each version is the write-once key `tuple(atom('$version'), key, ver)`. The register `tuple(atom('$versions'), key)`,
+ * called the head, tracks the latest version. Key listings hide both.
+ *
+ * Invariant: a version is announced in the head before it is written, so no written version is higher than the highest
+ * announced one. A writer that fails in between leaves a hole, which `latest` skips.
  */
 import { copyTerm, describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
 import { isTagged, tuple, type Atom } from '../../runtime/index.ts';
@@ -22,19 +22,20 @@ import { isCount, listOf, object, optional, type Shape } from '../common/shape.t
 import { ThreadCache } from './thread-cache.ts';
 import { KeyTurn } from '../common/key-queue.ts';
 
+/** A version of a key: its number and its value. */
 export interface Version<T = unknown> {
   readonly ver: number;
   readonly value: T;
 }
 
 /**
- * What is known of a key's versions: the highest that a writer said to be written, and those announced above it, in
- * order.
+ * The head of a key. `done` is the highest version known to be written. `open` lists the announced versions above it in
+ * ascending order.
  */
 interface Head {
   readonly done: number;
   readonly open: readonly number[];
-  /** Drawn with the first version: a bucket that has lost everything begins with another. */
+  /** A random id, chosen with the first version. It invalidates cached versions after a bucket has lost its data. */
   readonly life?: number;
 }
 
@@ -45,9 +46,12 @@ interface Written {
 
 const VERSION: Atom = nameAtom('$version');
 export const VERSIONS: Atom = nameAtom('$versions');
-/** Below every version. */
+/** A number below every version. */
 const NONE = -1;
-/** With more announced versions than that a writer says at once that its own is written. */
+/**
+ * If more versions than this are open, a writer records its own version as written at once. Otherwise that is left to
+ * its thread's next announcement.
+ */
 const OPEN_MAX = 8;
 const NOTHING: Head = { done: NONE, open: [] };
 const isHead: Shape = object({
@@ -61,15 +65,15 @@ const NO_NEXT = 'cannot append: the highest version that there can be is announc
 const known: ThreadCache<Written> = new ThreadCache(1000);
 
 /**
- * Sets version `ver` of a key, a whole number from 0, unless it is set. Resolves to the value that was chosen for it,
- * the first one.
+ * Sets version `ver` of a key, unless that version is already set. Resolves to the value that was chosen for the
+ * version, which is another caller's value if that caller was first.
  *
  * ```ts
- * await Versions.set('config', 3, { colour: 'red' });
+ * await Versions.set('config', 3, { color: 'red' });
  * ```
  *
- * Rejects with `no_quorum` and `timeout` when nothing was done, with `unknown` when time is up, or nodes were lost, and
- * it may be set still.
+ * `ver` must be a non-negative integer, and `value` must not be null or undefined (`invalid_value`). After a rejection
+ * with `no_quorum` or `timeout`, the version was not set. After `unknown`, it may still be set.
  */
 async function set<T>(key: unknown, ver: number, value: T, options: RegisterOptions = {}): Promise<T> {
   const versions = versionsOf('Versions.set', key, ver, options);
@@ -88,7 +92,8 @@ function encodedOf(of: string, value: unknown): string {
 }
 
 /**
- * The value of a version; null when it is not set. Rejects as `kv.get` does.
+ * Returns the value of version `ver` of a key, or null if that version is not set. Failures are the same as for
+ * `kv.get`.
  *
  * ```ts
  * const first = await Versions.get('log', 1);
@@ -99,15 +104,14 @@ async function get<T = unknown>(key: unknown, ver: number, options: RegisterOpti
 }
 
 /**
- * Sets the next version, the one after the latest, 1 for a new key. Each call gets a version of its own, also when
- * others append the same value at once.
+ * Stores a value as the next version of a key, starting at 1, and resolves to `{ ver, value }`. Concurrent calls get
+ * different versions, even if their values are equal.
  *
  * ```ts
  * const { ver } = await Versions.append('log', 'started'); // 1
  * ```
  *
- * Rejects as `set` does; after `unknown` the version may be there. One that fails may have used its number up: `get`
- * gives null for that, and later ones have higher numbers.
+ * Failures are the same as for `set`. A failed call may leave a hole in the numbering, for which `get` returns null.
  */
 async function append<T>(key: unknown, value: T, options: RegisterOptions = {}): Promise<Version<T>> {
   const versions = versionsOf('Versions.append', key, 0, options);
@@ -122,9 +126,9 @@ async function append<T>(key: unknown, value: T, options: RegisterOptions = {}):
 }
 
 /**
- * The highest version that is set, with its value; null when there is none. It is no lower than any that was set, or
- * given by `latest`, before the call; of those that are set during the call it may be any. Rejects as `kv.get`
- * does.
+ * Returns the highest version that is set as `{ ver, value }`, or null if the key has no version. The result is at
+ * least as high as every version that was set, or returned by `latest`, before the call. Failures are the same as for
+ * `kv.get`.
  *
  * ```ts
  * const newest = await Versions.latest('log'); // { ver: 7, value: ... }
@@ -136,11 +140,15 @@ async function latest<T = unknown>(key: unknown, options: RegisterOptions = {}):
   return head === null ? null : versions.highest<T>(head);
 }
 
-/** Is it a key under which versions are kept? */
+/** Whether the key is one of the internal keys of `Versions`. */
 export function isOfVersions(key: unknown): boolean {
   return isTagged(key, VERSION, 3) || isTagged(key, VERSIONS, 2);
 }
 
+/**
+ * Stores a numbered sequence of values per key. Each version is its own Paxos instance, so a version that is set never
+ * changes. Versions cannot be deleted. The model follows openacid/paxoskv.
+ */
 export const Versions: {
   readonly set: typeof set;
   readonly get: typeof get;
@@ -148,7 +156,7 @@ export const Versions: {
   readonly latest: typeof latest;
 } = { set, get, append, latest };
 
-/** A version as it was chosen; `isOwn`: by this very call. */
+/** The value that was chosen for a version. `isOwn` is true if this call's put created it. */
 interface Put {
   readonly value: unknown;
   readonly isOwn: boolean;
@@ -159,7 +167,7 @@ const asPut = plain((outcome): Put => ({
   isOwn: outcome.result === true,
 }));
 
-/** The versions of one key, for one operation. */
+/** Accesses the versions of one key, within the deadline of one operation. */
 class VersionsOf {
   readonly #key: unknown;
   readonly #encoded: string;
@@ -184,9 +192,12 @@ class VersionsOf {
   }
 
   /**
-   * Says that a version is about to be written, null: the next one, which is then the highest of all; and which one is
-   * known to be. A bucket on this thread may answer at once: a burst would all be announced before any is written, and
-   * each would copy the list of the others. So the next one begins after this one, or in the thread's next turn.
+   * Announces in the head that version `ver` is about to be written, or the next version if `ver` is null. The same
+   * change records the highest version that this thread knows to be written.
+   *
+   * A thread's announcements take turns. A bucket on the same thread may answer synchronously, so a whole burst would
+   * otherwise be announced before any version is written, and each announcement would copy a growing list. The turn
+   * passes on when this announcement finishes, or in the next turn of the event loop.
    */
   async announce(ver: number | null): Promise<Head> {
     const at = runningScheduler() ?? (await refuseNoNode());
@@ -199,8 +210,8 @@ class VersionsOf {
   }
 
   /**
-   * Remembers that a version is written, and says so when too many announced ones are left. Never rejects: the version
-   * is written, and whoever heard of an error here with `not-applied` would write another one.
+   * Caches that a version is written, and updates the head if too many versions are open. It never rejects, because a
+   * caller that saw a `not-applied` error would write the value a second time.
    */
   async written(ver: number, head: Head): Promise<void> {
     if (runningScheduler() === null) return;
@@ -229,14 +240,14 @@ class VersionsOf {
     return this.#asHead((await this.#read(this.#headKey))?.value ?? null);
   }
 
-  /** Whoever uses the bucket can write there. */
+  /** Validates the head, because any user of the bucket can write to its key. */
   #asHead(found: unknown): Head | null {
     if (found === null || isHead(found)) return found as Head | null;
     const text = `Versions: something else was written to ${describeValue(tuple(VERSIONS, this.#key))}, where it is kept which versions there are`;
     throw new StoreError('invalid_value', 'not-applied', text);
   }
 
-  /** The highest of the announced versions that is written. */
+  /** Returns the highest announced version that is written. */
   async highest<T>(head: Head): Promise<Version<T> | null> {
     for (const ver of [head.done, ...head.open].reverse()) {
       const found = ver === NONE ? null : await this.read<T>(ver);
@@ -285,7 +296,10 @@ function topOf({ done, open }: Head): number {
   return open.at(-1) ?? done;
 }
 
-/** One that is not announced is done already, or was lost with most of the members. */
+/**
+ * Marks a version as written. A version that is not open is ignored: it is already done, or the head was lost together
+ * with a majority of the members.
+ */
 function withDone(head: Head, written: Written | undefined): Head {
   if (written === undefined || written.life !== head.life || !head.open.includes(written.ver)) return head;
   return { ...head, done: written.ver, open: head.open.filter((ver) => ver > written.ver) };

@@ -1,8 +1,10 @@
 /**
- * An acceptor that votes: it feeds requests to the pure steps and carries out their effects. The proposer on the same
- * thread calls it directly. Requests of other nodes arrive in batches and are answered in batches.
+ * Runs the pure acceptor of kv/paxos: passes requests to it and applies its effects. The proposer on the same thread
+ * calls the engine directly. Requests from other nodes arrive in batches and are answered in batches.
  *
- * An engine serves one revision of one table, and holds nothing that the next engine cannot rebuild from the table.
+ * Invariants:
+ * - With disk storage, a reply is sent only after the log has been synced (PROTOCOL.md, 3.5).
+ * - An engine serves one revision of one table, and holds nothing that the next engine cannot rebuild from the table.
  */
 import type { Self } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
@@ -36,9 +38,9 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #lifetimes: LifetimeWatch;
   readonly #slicer: TimeSlicer;
   readonly #effects: AcceptorEffect[] = [];
-  /** How many of the effects have been carried out. Emptying the list each time would allocate it again each time. */
+  /** The number of effects already applied. The array is emptied only occasionally, because V8 then reallocates it. */
   #carried = 0;
-  /** Identifies the requests that are meant for this member. */
+  /** Requests are answered only if they carry this id (see wire.ts). */
   readonly #seal: number;
   /** Other members may have accepted values that this one has missed. */
   #isBehind = true;
@@ -76,7 +78,10 @@ export class AcceptorEngine implements LocalAcceptor {
     return this.#table.revision === this.#revision;
   }
 
-  /** Null if there is no reply, or if it follows after the sync. An error ends this process, not the caller. */
+  /**
+   * Handles a request from the proposer on this thread. Returns null if the request has no reply, or if the reply is
+   * delivered later, after the sync. An error terminates the acceptor's process and is not thrown to the caller.
+   */
   local(message: RegisterRequest): RegisterReply | null {
     if (!this.isCurrent) return inactiveReply(message, this.core.place);
     this.#localReply = null;
@@ -92,12 +97,12 @@ export class AcceptorEngine implements LocalAcceptor {
     return null;
   }
 
-  /** Whether this engine answers the batch. */
+  /** Whether the batch is addressed to this member, and this engine still votes. */
   accepts({ seal }: { readonly seal: number }): boolean {
     return seal === this.#seal && this.isCurrent;
   }
 
-  /** Returns the rest of the batch after a large answer. */
+  /** Answers a batch. If the replies fill a message, it stops and returns the unanswered rest of the batch. */
   onRequests(batch: RequestBatch): RequestBatch | undefined {
     const take = (message: RegisterRequest): void => {
       assertStorable(message, this.core.keys);
@@ -111,12 +116,12 @@ export class AcceptorEngine implements LocalAcceptor {
     });
   }
 
-  /** Requests have been dropped, so their values must be fetched later. */
+  /** Records that requests were dropped, so that a later sweep fetches their values from other members. */
   noteDropped(): void {
     this.#isBehind = true;
   }
 
-  /** Repeats the work whose messages may have been lost. */
+  /** Runs periodically, and repeats the background work whose messages may have been lost. */
   sweep(): void {
     this.#lifetimes.sweep(this.#shared.proposer?.core.connected ?? 0);
     this.#rest();
@@ -124,7 +129,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (this.#isBehind && !this.#storage.isOverloaded) this.#catchUp();
   }
 
-  /** A DOWN or nodedown of something that keys are bound to. */
+  /** Handles a DOWN or nodedown message about a process or node that keys are bound to. */
   onSignal(message: unknown): void {
     if (this.#lifetimes.onMessage(message)) this.#rest();
   }
@@ -148,7 +153,7 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   #step(message: RegisterRequest, reply: (message: RegisterReply) => void): void {
-    // The disk is far behind, so new values are dropped as a network would drop them.
+    // The disk cannot keep up, so the request is dropped. To the proposer this looks like a lost message.
     if (this.#storage.isOverloaded && (message.kind === 'prepare' || message.kind === 'accept'))
       return this.noteDropped();
     const { learner } = this.#shared;
@@ -201,7 +206,7 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#carried = 0;
   }
 
-  /** Keys that change meanwhile are watched already. */
+  /** Starts watching the lifetimes of all stored keys. A key that is written meanwhile is watched by its own effect. */
   #watchAll(): void {
     const { keys } = this.core;
     this.#slicer.each(keys.keys(), (key) => {
@@ -211,7 +216,7 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 }
 
-/** The reply of a member that does not vote, or with place -1 of a node that is not the member that was asked. */
+/** The reply of a member that does not vote. `place` is -1 if this node is not the member that was addressed. */
 export function inactiveReply({ kind, epoch, ballot }: RegisterRequest, place: number): RegisterReply | null {
   return kind === 'chosen' || kind === 'purge' ? null : { kind: 'inactive', from: place, epoch, ballot, clock: 0 };
 }

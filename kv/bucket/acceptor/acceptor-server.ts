@@ -32,12 +32,12 @@ import { Replies } from './replies.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');
 const SWEEP_MS = 2000;
-/** About this many entries are listed in one answer, which takes milliseconds. */
+/** The approximate number of entries in one page of a key listing. Such a page takes milliseconds to produce. */
 const PART_ENTRIES = 2000;
 
 /**
- * Asks what this acceptor holds, without the values: one selected key, or the shards from `from` on, preceded by the
- * number of the next shard. It counts like a vote, so it is null unless the member votes (in `epoch`, if given).
+ * Requests this acceptor's entries without their values: either the selected key, or a page that starts at the shard
+ * `from`. The reply counts toward a quorum, so it is null unless the member votes (in `epoch`, if that is given).
  */
 export type AcceptorCall = Call<
   { readonly kind: 'keys'; readonly selector: Selector | null; readonly from: number; readonly epoch?: number },
@@ -140,7 +140,10 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     return this.#refusals.answer(batch, (request) => this.#refusals.push(inactiveReply(request, place)), send);
   }
 
-  /** -1 if the batch is for another epoch, or for another member that had this node's name. */
+  /**
+   * This member's index in the configuration. It is -1 if the batch is for another epoch, or for an earlier member with
+   * this node's name.
+   */
   #placeFor({ seal, epoch }: RequestBatch): number {
     const { config = null, me = null } = this.#view ?? {};
     if (config?.epoch !== epoch || me === null || seal !== sealOf(config.cluster, this.#shared.bucket, me)) return -1;

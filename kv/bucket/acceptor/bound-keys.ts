@@ -1,13 +1,16 @@
-/** The keys that end with the same thing, each with the ballot that set its lifetime. Many lie outside of the heap. */
+/**
+ * The keys that are bound to the same process, node, time or key, each with the ballot that identifies its lifetime.
+ * Large sets are stored outside the JavaScript heap.
+ */
 import { TermWriter } from '../../../runtime/internal.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { FieldReader, readBallot, writeBallot } from '../../storage/fields.ts';
 import { Cursor } from '../../storage/keys/block.ts';
 import { TextMap } from '../../storage/keys/text-map.ts';
 
-/** Most processes have few keys, for which a TextMap is too large. */
+/** Up to this many keys are kept in an ordinary Map. Most processes own few keys, and a TextMap would waste memory. */
 const PLAIN_MAX = 16;
-/** A TextMap that grows moves all of its slots at once. */
+/** The most keys in one TextMap. Growing a TextMap moves all of its slots at once, which blocks the event loop. */
 const PACKED_MAX = 90_000;
 
 const packing: TermWriter = new TermWriter(64);
@@ -32,7 +35,7 @@ export class BoundKeys {
     return this.#plain.get(key);
   }
 
-  /** One that is not there. */
+  /** The key must not be in the set yet. */
   add(key: Key, life: Ballot): void {
     if (this.#plain.size < PLAIN_MAX) return void this.#plain.set(key, life);
     let map = this.#packed.find(({ size }) => size < PACKED_MAX);
@@ -48,7 +51,10 @@ export class BoundKeys {
     else if (this.#packed[at]?.size === 0) this.#packed.splice(at, 1);
   }
 
-  /** Those that are there when the first is asked for; the oldest first, or roughly the newest. */
+  /**
+   * Iterates over a snapshot that is taken at the first `next()`. The oldest keys come first, or with `isBackwards`
+   * roughly the newest.
+   */
   *keys(isBackwards = false): Generator<Key> {
     const blocks = this.#packed.flatMap((map) => map.freeze());
     yield* [...this.#plain.keys()];
@@ -56,7 +62,7 @@ export class BoundKeys {
       yield cursor.block.key(cursor.at);
   }
 
-  /** Nothing may change meanwhile. */
+  /** The set must not be modified during the iteration. */
   *[Symbol.iterator](): IterableIterator<[Key, Ballot]> {
     for (const key of this.keys()) yield [key, this.get(key) as Ballot];
   }

@@ -1,7 +1,7 @@
 /**
- * What was written while a member with a disk was away, or could not write. It votes without it, as whoever missed a
- * message does; but what only the others have has one copy fewer than it could have. So the member looks through what
- * they hold, a part at a time, and fetches what is newer there.
+ * Anti-entropy: fetches the values that were written while this member was down or was dropping requests. The member
+ * can vote safely without them, as after any lost message, but those values have one replica too few. So it pages
+ * through the key listings of other members and fetches each key that is newer there.
  */
 import { hasCode, type RemoteName, type Self } from '../../../runtime/index.ts';
 import { innerOf, messageOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
@@ -17,20 +17,23 @@ import type { StoredAcceptor } from '../../storage/table.ts';
 import { ENTRIES_A_TURN, readPart } from '../listing.ts';
 
 const ANSWER_MS = 5000;
-/** Before a member that does not answer is asked again: it may be starting, too. */
+/** The delay before retrying a member that did not answer. That member may be starting too. */
 const AGAIN_MS = 2000;
-/** Between two parts, so that nobody else waits for this. */
+/** The pause between two pages, which leaves time for other work. */
 const PAUSE_MS = 5;
 
 export interface Missing {
   readonly acceptor: StoredAcceptor;
-  /** The member has ended, or begins anew with this. */
+  /** True if the acceptor has closed, or if a newer catch-up replaces this one. */
   readonly isOver: () => boolean;
-  /** Others accepted it at that ballot. */
+  /** Schedules the fetch of a key that another member accepted at `acceptedAt`. */
   fetch(key: Key, acceptedAt: Ballot): void;
 }
 
-/** The process. It ends when enough others were looked through: what was chosen without this member is at one. */
+/**
+ * Returns the function of the catch-up process. The process exits once it has compared its table with enough members to
+ * intersect every quorum (PROTOCOL.md, 7).
+ */
 export function catchUp(bucket: string, missing: Missing): (self: Self) => unknown {
   return (self) => askEnough(self, bucket, missing);
 }
@@ -38,7 +41,7 @@ export function catchUp(bucket: string, missing: Missing): (self: Self) => unkno
 async function askEnough(self: Self, bucket: string, missing: Missing): Promise<void> {
   const done = new Set<NodeName>([self.node]);
   while (!missing.isOver()) {
-    // The members may change meanwhile.
+    // The configuration is read again in each pass, because the members may change.
     const config = missing.acceptor.config as Config;
     for (const { name } of config.members) {
       if (done.size >= transferQuorum(config)) return;
@@ -49,7 +52,7 @@ async function askEnough(self: Self, bucket: string, missing: Missing): Promise<
   }
 }
 
-/** False when it does not answer to the end. */
+/** Compares all entries of one member with the local table. Returns false if the member stops answering. */
 async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): Promise<boolean> {
   try {
     for (let from = 0; from < SHARDS && !missing.isOver();) {
@@ -78,7 +81,10 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
   }
 }
 
-/** Not for what was only written again, as by the fetch of another member: they would keep each other at it. */
+/**
+ * Whether the other member has a newer change. A higher ballot alone is not enough: a fetch rewrites the same change at
+ * a higher ballot, so members would keep triggering each other's fetches.
+ */
 function isBehind(own: Entry | undefined, theirs: Entry): boolean {
   if (own === undefined) return true;
   const [here, there] = [own, theirs].map(({ cell }) => (cell?.live === true ? historyOf(cell)[0] : undefined));

@@ -1,7 +1,8 @@
 /**
- * Watches what live cells are bound to, for one acceptor: monitors of pids, nodedown, clocks, and other keys. What it
- * sees is filed as this acceptor's own observation; the erase is asked of the upkeep, and again by a slow sweep while
- * the key is still there. It holds nothing that cannot be made again from the table.
+ * Detects, for one acceptor, when the lifetime of a key ends: a process exits, a node goes down, a TTL expires or
+ * another key is deleted. The end is recorded as this acceptor's own observation (PROTOCOL.md, 5.1), and an erase is
+ * scheduled. A periodic sweep retries the erase while the key still exists. All state here can be rebuilt from the
+ * table.
  */
 import {
   isDown,
@@ -29,10 +30,10 @@ import { MassEnds, type Eraser } from './mass-ends.ts';
 /** The parts of an acceptor that `LifetimeWatch` uses. */
 export interface AcceptorAccess {
   readonly core: Acceptor;
-  /** These effects are carried out when the call into the acceptor returns, or at the end of a time slice. */
+  /** These effects are applied when the call into the acceptor returns, or at the end of a time slice. */
   readonly effects: AcceptorEffect[];
   readonly slicer: TimeSlicer;
-  /** Carries out the effects now. Timer callbacks must call it. */
+  /** Applies the effects now. Timer callbacks must call it. */
   carryOut(): void;
 }
 
@@ -40,20 +41,24 @@ const isAnyNodeDown = isNodeDown();
 const isAnyDown = isDown();
 
 /**
- * Keys whose time is far off wait together, in the widest of these slots that is still to come, and are sorted into
- * narrower ones a little before it begins (Varghese and Lauck, "Hashed and hierarchical timing wheels", 1987).
+ * The slot widths of a hierarchical timing wheel (Varghese and Lauck, "Hashed and hierarchical timing wheels", 1987).
+ * Keys that expire far in the future share the timer of a wide slot. Shortly before that slot begins, they move to
+ * narrower slots.
  */
 const SLOTS_MS: readonly number[] = [2 ** 20, 2 ** 11];
 
-/** Timers go by elapsed time: they are set anew when the system's clock has got ahead of that by so much. */
+/** Timers use the monotonic clock. They are reset when the system clock has jumped ahead of it by this much. */
 const AHEAD_MS_MAX = 500;
 
-/** When a key of that time is looked at, the earliest first. */
+/** The system times at which a key that expires at `until` is checked, earliest first. */
 function momentsOf(until: number): number[] {
   return [...SLOTS_MS.map((widthMs) => (Math.floor(until / widthMs) - 1 / 4) * widthMs), until];
 }
 
-/** What keys are bound to, of one kind: each is watched once, for as long as it has any. */
+/**
+ * Groups keys by the process, node, time or key that they are bound to. Each group has one monitor or timer, which is
+ * removed with the group's last key.
+ */
 class Causes<Id, Watch> {
   readonly all: SteadyMap<Id, { readonly keys: BoundKeys; watch: Watch }> = new SteadyMap();
   readonly #unwatch: (watch: Watch) => void;
@@ -76,7 +81,9 @@ class Causes<Id, Watch> {
     this.#unwatch(cause.watch);
   }
 
-  /** It has ended. What is bound to it from now on is watched anew. */
+  /**
+   * Removes and returns the keys of a group whose owner has ended. Keys that are bound to it later form a new group.
+   */
   take(id: Id): BoundKeys {
     const keys = this.all.get(id)?.keys ?? new BoundKeys();
     this.all.delete(id);
@@ -102,11 +109,11 @@ export class LifetimeWatch {
   readonly #pids = new Causes<string, Ref>((ref) => this.#self.demonitor(ref));
   readonly #nodes = new Causes<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
   readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
-  /** The incarnations of other keys. */
+  /** The keys that are bound to another key, grouped by that key and then by its incarnation. */
   readonly #others: Map<Key, Causes<string, Ballot>> = new KeyMap();
   readonly #over: OverdueKeys = new OverdueKeys();
   readonly #masses: MassEnds;
-  /** System time less elapsed time: the least at which a timer was set. */
+  /** The smallest difference between system time and monotonic time at which a timer was set. */
   #offsetMs = Infinity;
 
   constructor(env: Env, self: Self, acceptor: AcceptorAccess, upkeep: Eraser & Spreader) {
@@ -117,7 +124,7 @@ export class LifetimeWatch {
     this.#masses = new MassEnds(env, acceptor.core, upkeep, (key, life) => this.#over.add(key, life));
   }
 
-  /** Watches what the key is bound to instead of what it was bound to before. */
+  /** Watches the key's new lifetime `bind`, and stops watching its previous lifetime `before`. */
   watch(key: Key, bind: Bind | null, before: Bind | null): void {
     if (before !== null) this.#drop(key, before);
     if (bind === null) return;
@@ -129,7 +136,7 @@ export class LifetimeWatch {
     if (bind.key !== null) this.#watchOther(key, life, bind.key.key, bind.key.created);
   }
 
-  /** True when the message was about a lifetime, whether or not a key still waits for it. */
+  /** Returns true for any DOWN or nodedown message, even if no key is bound to its subject any more. */
   onMessage(message: unknown): boolean {
     if (isAnyDown(message)) {
       const id = isPid(message.object) ? message.object.key : '';
@@ -139,17 +146,19 @@ export class LifetimeWatch {
     return true;
   }
 
-  /** Before a Prepare is answered: what was observed of the key has to be in the promise. */
+  /** Must be called before a Prepare is answered, so that the promise includes any deferred observation of the key. */
   onPrepare(key: Key): void {
     this.#masses.onPrepare(key);
   }
 
-  /** The key is another incarnation, a tombstone or forgotten: keys bound to it may go too. */
+  /** Called when a value of the key is chosen or the key is purged. Keys that are bound to it may have ended. */
   onKeyChanged(key: Key): void {
     this.#lookAtOther(key);
   }
 
-  /** Repeats erases that did not go through, and looks again at keys bound to keys (a hint may have been lost). */
+  /**
+   * Retries failed erases. Also rechecks the keys that are bound to other keys, because a `chosen` hint may be lost.
+   */
   sweep(connected: number): void {
     const { slicer, effects, core } = this.#acceptor;
     const spread = new KeyMap<true>();
@@ -158,7 +167,7 @@ export class LifetimeWatch {
       const cell = this.#table.peek(key)?.cell ?? null;
       if (!hasLife(cell, life)) return this.#over.delete(key);
       effects.push({ kind: 'eraseSoon', key, life });
-      // those who have to agree may have missed the end of the other key
+      // The erase needs a majority of observers, and other members may have missed the deletion of the parent key.
       const other = cell?.bind?.key?.key;
       if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#upkeep.spread(other);
     });
@@ -185,7 +194,7 @@ export class LifetimeWatch {
     this.#acceptor.slicer.each(keys, ([key, life]) => this.#observe(key, life));
   }
 
-  /** Unless it has another lifetime by now. */
+  /** Records the end of a lifetime, unless the key has received another lifetime meanwhile. */
   #observe(key: Key, life: Ballot): void {
     const { core, effects } = this.#acceptor;
     if (!hasLife(core.keys.get(key)?.cell ?? null, life)) return;
@@ -216,14 +225,14 @@ export class LifetimeWatch {
   }
 
   #watchNode(key: Key, life: Ballot, node: NodeName): void {
-    if (node === this.#self.node) return; // while this acceptor lives, its node is up
-    // whatever another node let through must not end this acceptor again and again
+    if (node === this.#self.node) return; // This node is up for as long as this acceptor runs.
+    // A faulty peer may have stored an invalid node name. Monitoring it would crash this acceptor after every restart.
     if (!isName(node)) return this.#observe(key, life);
     if (!this.#nodes.all.has(node)) this.#self.monitorNode(nameAtom(node), true);
     this.#nodes.keysOf(node, () => nameAtom(node)).add(key, life);
   }
 
-  /** By a timer also when it is over: not inside the step that brought the cell. */
+  /** Uses a timer even if the time has passed, so that the end is not recorded inside the step that stored the cell. */
   #watchTime(key: Key, life: Ballot, until: number): void {
     const nowMs = this.#env.systemTime();
     const atMs = momentsOf(until).find((moment) => moment > nowMs) ?? nowMs;
@@ -235,7 +244,7 @@ export class LifetimeWatch {
     return this.#env.setTimer(Math.max(0, atMs - nowMs), () => this.#onTime(atMs), true);
   }
 
-  /** The clock may have been set ahead, or the machine has slept. */
+  /** Resets the timers if the system clock was set forward or the machine was suspended. */
   #followClock(): void {
     if (this.#env.systemTime() - this.#env.now() - this.#offsetMs < AHEAD_MS_MAX) return;
     this.#offsetMs = Infinity;

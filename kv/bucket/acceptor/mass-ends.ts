@@ -1,7 +1,8 @@
 /**
- * The end of a process or node that takes very many keys with it. To file that at all of them, and then to erase them,
- * would wake each three times and fill the heap with those that wait. So they stay in the list that they were in, and
- * the observation is filed when it is needed: when somebody prepares the key, or when this member has room to erase it.
+ * Handles the end of a process or node that owns a very large number of keys. Recording an observation for every key at
+ * once, and then queueing all erases, would unpack each entry three times and fill the heap. Instead the keys stay in
+ * their compact set, and each observation is recorded on demand: when a Prepare for the key arrives, or when this
+ * member has capacity to erase the key (PROTOCOL.md, 5.3).
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
@@ -11,22 +12,22 @@ import { ERASE_RANK_MS, observe, rankOf } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key } from '../../paxos/messages.ts';
 import type { BoundKeys } from './bound-keys.ts';
 
-/** So many keys that end together are too many to be filed at once. */
+/** The smallest number of keys for which observations are deferred. */
 const MASS = 1000;
-/** In one turn: of keys and of what is woken, and so many for each look. */
+/** The work budget per timer tick. Each visited key costs `VISIT_BYTES` plus the size of its key or unpacked entry. */
 const LOOKED_BYTES_MAX = 128 * 1024;
 const LOOK_BYTES = 32;
 const PAUSE_MS = 1;
 
-/** What is asked of the upkeep. */
+/** The part of `Maintenance` that erases keys. */
 export interface Eraser {
-  /** Of an erase that has to wait for its turn the others do not know, and would begin it too. */
+  /** Whether an erase would start at once. Other members cannot see a queued erase, and would duplicate it. */
   readonly hasRoom: boolean;
   willErase(key: Key): boolean;
   eraseNow(key: Key, life: Ballot): void;
 }
 
-/** Is told of each key that leaves the list, and sees to it should its erase not go through. */
+/** Called for each key whose end has been recorded. The callee retries the erase if it fails. */
 type OnOver = (key: Key, life: Ballot) => void;
 
 export class MassEnds {
@@ -34,7 +35,7 @@ export class MassEnds {
   readonly #core: Acceptor;
   readonly #eraser: Eraser;
   readonly #onOver: OnOver;
-  /** By the key of the pid or the name of the node; each with how far this member has got. */
+  /** The pending keys by pid or node name, each set with an iterator that holds this member's progress. */
   readonly #masses: Map<string, { readonly keys: BoundKeys; readonly walk: Iterator<number, void> }> = new Map();
   #timer: TimerHandle | null = null;
 
@@ -45,21 +46,24 @@ export class MassEnds {
     this.#onOver = onOver;
   }
 
-  /** False: they are left to the caller. They are few, or that one has ended before and is not done with. */
+  /**
+   * Takes over the keys of a process or node that has ended. Returns false if the caller must handle them, because they
+   * are few or an earlier set of the same owner is still pending.
+   */
   take(cause: string, keys: BoundKeys): boolean {
     if (keys.size < MASS || this.#masses.has(cause)) return false;
     this.#masses.set(cause, { keys, walk: this.#walk(keys) });
-    // the others have to have seen it too
+    // The delay gives the other members time to observe the end too.
     this.#timer ??= this.#env.setTimer(ERASE_RANK_MS, this.#onTime, true);
     return true;
   }
 
-  /** Before a Prepare is answered. Who sent it is about to erase the key. */
+  /** Records a deferred observation before a Prepare is answered, because its sender is probably erasing the key. */
   onPrepare(key: Key): void {
     if (this.#masses.size > 0) this.#file(key);
   }
 
-  /** The key has that lifetime no longer. */
+  /** Removes a key that no longer has the lifetime `bind`. */
   drop(key: Key, bind: Bind): void {
     if (this.#masses.size > 0) for (const keys of this.#listsOf(bind)) keys.delete(key);
   }
@@ -70,7 +74,10 @@ export class MassEnds {
     this.#timer = null;
   }
 
-  /** Takes it out of the lists. False: it is in none with the lifetime that it has. */
+  /**
+   * Records the observation and removes the key from the pending sets. Returns false if its current lifetime is not
+   * pending.
+   */
   #file(key: Key): boolean {
     const bind = this.#core.keys.get(key)?.cell?.bind ?? null;
     if (bind === null || !this.#listsOf(bind).some((keys) => sameBallot(keys.get(key) ?? ZERO, bind.life)))
@@ -88,8 +95,9 @@ export class MassEnds {
   }
 
   /**
-   * First the keys of which this member has the first rank, as the others do with theirs. Those of a member that is
-   * gone are left for two of them, which begin at different ends. Gives the bytes that each look has cost.
+   * Erases the keys rank by rank. Every member starts with the keys for which it has the first rank, so the members
+   * share the work. The keys of a failed member fall to two other members, which iterate from opposite ends. Yields the
+   * cost of each visited key in bytes.
    */
   *#walk(keys: BoundKeys): Generator<number, void> {
     for (let rank = 0; rank <= (this.#core.config?.members.length ?? 0); rank++) {

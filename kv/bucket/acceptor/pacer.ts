@@ -1,28 +1,29 @@
 /**
- * Small requests can ask for hundreds of megabytes, and a non-voting node cannot know that it does. After a large
- * answer its further requests wait, in their order, until the thread has had a turn and its connection has room.
+ * Backpressure for an acceptor's replies. A few small requests can produce hundreds of megabytes of replies, and a
+ * non-voting node cannot predict that. After a large reply, further requests from the same node wait in FIFO order
+ * until the event loop has had a turn and the connection has drained.
  */
 import { innerOf, Line, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import type { Atom, Self } from '../../../runtime/index.ts';
 import { awaitDrain } from '../../common/waiting.ts';
 import type { RequestBatch } from '../wire.ts';
 
-/** With the node whose requests may go on: the process tells itself. */
+/** The acceptor's process sends `{ RESUME, Node }` to itself when the requests of that node may continue. */
 export const GO_ON: Atom = nameAtom('$go_on');
-/** More are dropped as by a network: to answer them could take gigabytes. */
+/** The most queued request bytes per node. Further requests are dropped, because their replies could take gigabytes. */
 const WAITING_BYTES_MAX = 64 << 20;
 const REST_MS_MAX = 1000;
 const BATCH_BYTES = 1024;
 const BATCHES_IN_A_TURN = 16;
 
 interface Waiting {
-  /** What is left of the one that was begun. */
+  /** The unanswered rest of a partly answered batch. */
   rest: RequestBatch | undefined;
   readonly line: Line<RequestBatch>;
   bytes: number;
 }
 
-/** Gives what is left of the batch, after a large answer. */
+/** Answers a batch. After a large reply, it returns the unanswered rest. */
 type Answer = (batch: RequestBatch) => RequestBatch | undefined;
 
 export class Pacer {
@@ -35,7 +36,7 @@ export class Pacer {
     this.#answer = answer;
   }
 
-  /** False: it is dropped. */
+  /** Answers or queues a batch. Returns false if the batch was dropped. */
   take(batch: RequestBatch): boolean {
     const node = batch.from.nodeAtom;
     const waiting = this.#waiting.get(node);
@@ -53,7 +54,7 @@ export class Pacer {
   goOn(node: Atom): void {
     const waiting = this.#waiting.get(node);
     this.#waiting.delete(node);
-    // they are lost with their connection
+    // Queued requests are discarded if their node has disconnected.
     if (waiting === undefined || !innerOf(this.#self).scheduler.outside.nodes().includes(node)) return;
     try {
       for (let i = 0; i < BATCHES_IN_A_TURN && this.#answerNext(waiting); i++);
@@ -62,12 +63,12 @@ export class Pacer {
     }
   }
 
-  /** False: there was none, or its answer was large. */
+  /** Answers the next batch. Returns false if there was none, or if its reply was large. */
   #answerNext(waiting: Waiting): boolean {
     const batch = waiting.rest ?? waiting.line.first;
     if (batch === undefined) return false;
     if (waiting.line.delete(batch)) waiting.bytes -= BATCH_BYTES + batch.bytes.length;
-    waiting.rest = undefined; // a malformed one throws
+    waiting.rest = undefined; // Cleared first, because a malformed batch throws.
     waiting.rest = this.#answer(batch);
     return waiting.rest === undefined;
   }

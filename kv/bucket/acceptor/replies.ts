@@ -1,10 +1,10 @@
-/** An acceptor's replies to one batch of requests: they go together, unless they are large. */
+/** Collects an acceptor's replies to one batch of requests into one message, up to a size limit. */
 import { TermWriter } from '../../../runtime/internal.ts';
 import type { RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import { malformed } from '../../storage/fields.ts';
 import { HINTS_MAX, pushReply, readRequests, REQUESTS_MAX, type RequestBatch } from '../wire.ts';
 
-/** A message ends with the reply that fills it. */
+/** A message ends with the first reply that reaches this size. */
 const BYTES_MAX = 1 << 19;
 
 export class Replies {
@@ -15,8 +15,10 @@ export class Replies {
   };
 
   /**
-   * Sends one message; when that is full, gives what is left of the batch, be it nothing. `take` pushes the reply to a
-   * request, if it has one. Throws `bad_frame`; then the rest is not answered.
+   * Passes the requests of a batch to `take`, which pushes their replies, and sends the replies as one message. If the
+   * message is full, it returns the rest of the batch, which may be empty.
+   *
+   * @throws `bad_frame`, in which case no reply is sent
    */
   answer(
     batch: RequestBatch,

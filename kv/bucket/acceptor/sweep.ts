@@ -1,8 +1,12 @@
 /**
- * The slow look of a member over its own table, a piece at a time: entries that are not live for some seconds are to be
- * collected, and acceptances that are not known to be chosen after half a minute are to be settled, since the proposer
- * that made them is gone. So are such tombstones while a member is down and nothing can be collected: keys bound to
- * what was erased wait for that to be known.
+ * A periodic, incremental scan of a member's table for entries that need maintenance (PROTOCOL.md, 6.4).
+ *
+ * - An entry without a live value is garbage-collected once it has been unchanged for `collectAfterMs`.
+ * - An acceptance that is still not known to be chosen after `settleAfterMs` is settled, because its proposer is
+ *   presumably gone.
+ *
+ * While a member is down, nothing can be collected. Tombstones are then settled too, because keys that are bound to a
+ * deleted key end only when its tombstone is known to be chosen.
  */
 import type { TimerHandle } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
@@ -13,11 +17,11 @@ import { bytesOf } from '../../paxos/entries.ts';
 import type { Ballot, Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import type { Needs } from '../context.ts';
 
-/** By `bytesOf`: two thousand small entries. */
+/** The size of the entries that are scanned between two pauses. This is about 2,000 small entries. */
 const PIECE_BYTES = 128 * 1024;
 const PAUSE_MS = 20;
 
-/** An entry that had something to be done about it, as it stood when that was first seen. */
+/** An entry that may need maintenance, and the time at which it was first seen in this state. */
 interface Suspect {
   readonly acceptedAt: Ballot;
   readonly sinceMs: number;
@@ -36,7 +40,7 @@ export class Sweep {
   readonly #chores: SweepChores;
   #suspects: Map<Key, Suspect> = new KeyMap();
   #found: Map<Key, Suspect> = new KeyMap();
-  /** Where the present look is. */
+  /** The position of the scan in progress, or null between scans. */
   #at: Iterator<KeyedEntry> | null = null;
   #timer: TimerHandle | null = null;
 
@@ -46,7 +50,7 @@ export class Sweep {
     this.#chores = chores;
   }
 
-  /** Begins a look unless one is under way. */
+  /** Starts a scan unless one is in progress. */
   begin(): void {
     if (this.#at !== null || !this.#acceptor.active) return;
     this.#at = this.#acceptor.keys.unsettled();
@@ -77,11 +81,11 @@ export class Sweep {
 
   #suspect(key: Key, { acceptedAt }: Entry, collects: boolean, nowMs: number): void {
     const before = this.#suspects.get(key);
-    // promises may come and go: whoever leaves them here again and again must not keep the entry for ever
+    // Only acceptances are compared. If promises counted, repeated Prepares could keep the entry forever.
     const isSame = before !== undefined && sameBallot(before.acceptedAt, acceptedAt);
     const { collectAfterMs, settleAfterMs } = this.#shared.sweepTimes;
     const isDue = isSame && nowMs - before.sinceMs >= (collects ? collectAfterMs : settleAfterMs);
-    // looked at anew after that: it may not go through
+    // The wait restarts when a task is scheduled, so that a failed task is repeated later.
     this.#found.set(key, isSame && !isDue ? before : { acceptedAt, sinceMs: nowMs });
     if (!isDue) return;
     if (collects) this.#chores.collect(key, acceptedAt);

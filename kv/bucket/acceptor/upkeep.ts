@@ -1,10 +1,13 @@
 /**
- * What an acceptor asks of its node's proposer on its own account: erases of what ended, collects of what is not live,
- * and settling of what a dead proposer left half-done. All members want the same at about the same time, so each waits
- * by its rank, looks again whether it is still needed, and does few at once: a process that ends may take a hundred
- * thousand keys with it.
+ * Schedules an acceptor's background operations on its node's proposer: erasing keys whose lifetime has ended, garbage
+ * collection, finishing the writes of failed proposers, and fetching missed values.
  *
- * Nothing here is needed for safety, and only fetches must be kept: the sweep finds again what else was lost.
+ * All members notice the same work at about the same time. So each member waits according to its rank for the key, and
+ * then checks whether the task is still needed. Concurrency is limited, because one exiting process may own 100,000
+ * keys.
+ *
+ * Safety does not depend on any of this. A lost task is found again by the sweep, except for a fetch, which is retried
+ * here.
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { Fifo } from '../../../runtime/internal.ts';
@@ -22,28 +25,30 @@ import { ABSENT, type Settle, type Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
 
 const AT_ONCE = 192;
-/** A fetch has its value written again by all members: so much of that is under way, as far as can be foreseen. */
+/** The target for the total size of the fetches in flight. Each fetch makes all members write the value again. */
 const FETCH_BYTES = 1 << 20;
-/** In one turn: those that another member has done take no time on the wire, and there may be any number. */
+/** The most tasks examined per event loop turn. Tasks that are no longer needed finish synchronously, in any number. */
 const LOOKS_MAX = 512;
-/** What is due at about the same time is done together. */
+/** Due times are rounded up to a multiple of this, so that tasks are batched. */
 const SLOT_MS = 5;
-/** For each that waits the ranks are so much further apart, or all members would get to the same keys together. */
+/**
+ * The extra delay per rank for each queued task. With a long queue, all members would otherwise erase the same keys.
+ */
 const ERASE_MS = 0.01;
 const DEADLINE_MS = 5000;
-/** After a fetch that failed: without a quorum all would, one after the other. */
+/** The pause after a failed fetch. Without a quorum, all fetches would otherwise fail in a tight loop. */
 const FETCH_AGAIN_MS = 1000;
-/** Promises that an attempt left on a key are collected after up to this time. */
+/** The longest random delay before a fetch, or before collecting the promises that an attempt left behind. */
 const LITTER_MS = 400;
 
 type Chore =
   | { readonly kind: 'erase'; readonly key: Key; readonly life: Ballot }
-  /** Unless somebody else collected it meanwhile, or put it again: then the acceptance here is another one. */
+  /** Garbage-collects the key, unless the local acceptance is no longer the one at `acceptedAt`. */
   | { readonly kind: 'collect'; readonly key: Key; readonly acceptedAt: Ballot }
   | { readonly kind: 'settle'; readonly key: Key; readonly acceptedAt: Ballot }
-  /** It is chosen, and others may not have heard of it. */
+  /** Rewrites a chosen value to all members, because some may not know that it is chosen. */
   | { readonly kind: 'spread'; readonly key: Key }
-  /** Others accepted it at that ballot while this member could not. */
+  /** Fetches a value that other members accepted at `acceptedAt` and this member missed. */
   | { readonly kind: 'fetch'; readonly key: Key; readonly acceptedAt: Ballot };
 
 type Shared = Needs<'env' | 'sweepTimes' | 'proposer'>;
@@ -53,19 +58,22 @@ export class Upkeep implements LocalUpkeep {
   readonly #storage: Storage;
   readonly #acceptor: Acceptor;
   readonly #sweep: Sweep;
-  /** The newest chore for each key that waits for one. */
+  /** The newest pending task of each key, except for fetches. It replaces any older task of that key. */
   readonly #wanted: Map<Key, Chore> = new KeyMap();
-  /** Fetches, which no other chore replaces: one that failed leaves a promise, and the sweep wants to collect that. */
+  /**
+   * The pending fetches. They are kept apart because a failed fetch leaves a promise behind, and the task that collects
+   * this promise must not replace the retry.
+   */
   readonly #missing: Map<Key, Chore> = new KeyMap();
-  /** By the time at which they are due. */
+  /** The scheduled tasks by due time. */
   readonly #slots: Map<number, Chore[]> = new Map();
   #due: Chore[] = [];
   #next = 0;
   #running = 0;
-  /** Those that are due: they wait for each other, and hold up nothing else. */
+  /** The fetches that are due. They have their own queue, so that they do not delay other tasks. */
   readonly #fetches: Fifo<Chore> = new Fifo();
   #fetching = 0;
-  /** Nobody knows the size of a value before: it grows while they are small. */
+  /** The limit on concurrent fetches. Value sizes are not known in advance, so it grows while the values are small. */
   #fetchingMax = 1;
   #timer: TimerHandle | null = null;
   #timerMs = Infinity;
@@ -86,7 +94,7 @@ export class Upkeep implements LocalUpkeep {
     return this.#wanted.size + this.#missing.size + this.#running;
   }
 
-  /** One more would begin at once. */
+  /** Whether another task would start at once. */
   get hasRoom(): boolean {
     return this.#running + this.#due.length - this.#next < AT_ONCE;
   }
@@ -103,7 +111,7 @@ export class Upkeep implements LocalUpkeep {
     this.#want({ kind: 'erase', key, life }, delayMs + apartMs);
   }
 
-  /** For one that has waited for its turn elsewhere. */
+  /** Schedules an erase without the delay by rank, for a caller that has already waited. */
   eraseNow(key: Key, life: Ballot): void {
     const chore: Chore = { kind: 'erase', key, life };
     this.#wanted.set(key, chore);
@@ -112,8 +120,8 @@ export class Upkeep implements LocalUpkeep {
   }
 
   /**
-   * A quorum said that the key is not live, and was left with promises. This member may hold a live cell that the
-   * others buried.
+   * Schedules garbage collection for a key that a quorum reported as absent, and on which the attempt left promises.
+   * The local entry may still be live if this member missed the deletion.
    */
   collectLater(key: Key): void {
     const entry = this.#acceptor.keys.get(key);
@@ -179,7 +187,7 @@ export class Upkeep implements LocalUpkeep {
   };
 
   #work(): void {
-    if (this.#isWorking) return; // without a quorum chores end as they begin
+    if (this.#isWorking) return; // Without a quorum, a task finishes synchronously and calls this method again.
     this.#isWorking = true;
     for (let left = LOOKS_MAX; this.#running < AT_ONCE && !this.#isClosed; left--) {
       if (left === 0) return this.#shared.env.yieldTurn(this.#workOn);
@@ -187,7 +195,7 @@ export class Upkeep implements LocalUpkeep {
       const mayFetch = this.#fetching < this.#fetchingMax;
       const chore = isDue ? this.#due[this.#next++] : mayFetch ? this.#fetches.shift() : undefined;
       if (chore === undefined) break;
-      if (this.#rivalsOf(chore).get(chore.key) !== chore) continue; // another one came
+      if (this.#rivalsOf(chore).get(chore.key) !== chore) continue; // A newer task has replaced this one.
       if (isDue && chore.kind === 'fetch') this.#fetches.push(chore);
       else this.#begin(chore);
     }
@@ -206,7 +214,7 @@ export class Upkeep implements LocalUpkeep {
     this.#rivalsOf(chore).delete(chore.key);
     const { proposer } = this.#shared;
     if (!this.#isNeeded(chore)) return;
-    if (chore.kind === 'collect' && proposer?.isWhole() !== true) return; // nothing can be forgotten now
+    if (chore.kind === 'collect' && proposer?.isWhole() !== true) return; // Purging needs all members to be connected.
     this.#running += 1;
     if (chore.kind === 'fetch') this.#fetching += 1;
     if (proposer === null) return this.#onDone(chore, ABSENT);
@@ -227,7 +235,8 @@ export class Upkeep implements LocalUpkeep {
     }
     const fitting = FETCH_BYTES / valueBytes(settled.cell);
     this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
-    // the others are a quorum without this member: at their pace a slower disk here would fall ever further behind
+    // The other members form a quorum without this one. If its disk is slower than theirs, fetching at their pace would
+    // make the unsynced data grow without bound.
     if (this.#storage.pendingBytes < FETCH_BYTES) this.#fetchNext();
     else this.#storage.whenSynced(this.#fetchNext);
   }
@@ -240,7 +249,7 @@ export class Upkeep implements LocalUpkeep {
   #isNeeded(chore: Chore): boolean {
     const entry = this.#acceptor.keys.get(chore.key);
     if (chore.kind === 'fetch') return entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt);
-    if (entry === undefined) return false; // forgotten meanwhile
+    if (entry === undefined) return false; // The key has been purged meanwhile.
     switch (chore.kind) {
       case 'erase':
         return hasLife(entry.cell, chore.life);

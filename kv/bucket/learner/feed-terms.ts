@@ -1,10 +1,12 @@
 /**
- * What a learner says to those who watch, on its node or on another one, and what they say to it:
+ * The messages between a learner and a watcher, which may be on different nodes:
  *
- *   { learned, Id, Bytes }               in order: a key and its cell, a key that is forgotten, or a gap
- *   { taken, Pid, Id, Count }            so many of these were taken: as many more may be sent
+ * ```
+ * { learned, Id, Bytes }      to the watcher: a sequence of chosen cells, purged keys and gaps
+ * { taken, Pid, Id, Count }   to the learner: Count entries were consumed, so that many more may be sent
+ * ```
  *
- * Id is the watcher's own. A watcher on the learner's thread gets the entries themselves instead of Bytes.
+ * The watcher chooses `Id`. A watcher on the learner's thread receives the entries as objects instead of `Bytes`.
  */
 import { messageOf, nameAtom, NodeLocal, tuple3 } from '../../../runtime/internal.ts';
 import { isPid, isTagged, tuple, type Atom, type Pid } from '../../../runtime/index.ts';
@@ -55,11 +57,11 @@ export function isLearnedTerm(term: unknown): term is readonly [Atom, number, un
 }
 
 export interface Learned {
-  /** Up to the first entry that is wrong for this watcher. */
+  /** The entries before the first invalid one. */
   readonly list: readonly Fed[];
-  /** Of all entries, which is the feed's credit. */
+  /** The number of entries in the message, which the watcher acknowledges to restore the feed's credit. */
   readonly count: number;
-  /** Why the list is not whole. */
+  /** The reason why `list` is incomplete, or null if it is complete. */
   readonly fault: string | null;
 }
 

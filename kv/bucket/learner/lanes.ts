@@ -1,30 +1,34 @@
 /**
- * Each watcher is sent its own copy: one large value for a thousand of them is a gigabyte. So feeds with much to send
- * take turns, in a lane for each node, which rests until the thread has had a turn and the connection has room.
+ * Backpressure for feeds. Each watcher receives its own copy of a value, so one large value for 1,000 watchers is a
+ * gigabyte. Feeds with much data therefore take turns in one queue per destination node. After a queue has used its
+ * byte budget, it pauses until the event loop has had a turn and the connection has drained.
  */
 import type { Atom, Env } from '../../../runtime/index.ts';
 import { Line } from '../../../runtime/internal.ts';
 import { awaitDrain } from '../../common/waiting.ts';
 
-/** Between two rests: to this node, to another, and into a connection that stays full. */
+/** The budget between two pauses: for this node, for another node, and for a connection that does not drain. */
 const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 15 };
 const REST_MS_MAX = 200;
 
 interface Sender {
   readonly node: Atom | null;
-  /** What it has to send. */
+  /** The number of bytes waiting to be sent. */
   readonly bytes: number;
-  /** Sends some of that. */
+  /** Sends one message. */
   flush(): void;
 }
 
 interface Lane {
   readonly line: Line<Sender>;
-  /** Until its next rest is over. Below zero after a large value: a full connection takes many rests for that. */
+  /**
+   * The budget until the end of the next pause. A large value makes it negative, and a full connection then needs many
+   * pauses to repay it.
+   */
   bytesLeft: number;
 }
 
-/** Resolves when the connection to that node has room, or is gone. */
+/** Resolves when the connection to the node has drained or closed. */
 export type Drained = (node: Atom) => Promise<void>;
 
 export class Lanes {

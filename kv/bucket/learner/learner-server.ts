@@ -1,7 +1,6 @@
 /**
- * The process `<bucket>.Learner`: feeds what this node's acceptor is known to have chosen to those who watch. It keeps
- * nothing that is not in the acceptor's table: restarted it begins anew, and its watchers, which see its end, come back
- * and look for themselves what is there.
+ * The process `<bucket>.Learner`. It sends watchers the values that this node's acceptor knows to be chosen. It
+ * restarts empty: its watchers monitor it, subscribe again and read the current values themselves.
  */
 import { innerOf, samePid } from '../../../runtime/internal.ts';
 import { isDown, type Down, type Pid, type Ref } from '../../../runtime/index.ts';
@@ -22,10 +21,11 @@ import { Feed, Learned, type Fed } from './learner.ts';
 import { isSelector, type Selector } from '../../common/selector.ts';
 import { takePart, type BucketContext } from '../context.ts';
 
-/** Is this node's acceptor a member that votes? Another one hears of nothing. */
+/** The state of a learner, as it reports it to a watcher. */
 export interface Feeding {
+  /** Whether the learner receives changes. It does not if this node's acceptor does not vote. */
   readonly isActive: boolean;
-  /** It has more for who asks, which waits in its lane. */
+  /** Whether entries for the calling watcher are still waiting to be sent. */
   readonly hasMore?: boolean;
 }
 
@@ -38,7 +38,7 @@ export interface WatchRequest {
 }
 
 export type LearnerCall =
-  /** Feed `pid`, which ends it by ending; `entriesMax`: how many entries may be under way. */
+  /** `watch` subscribes `pid` until it exits. `entriesMax` limits the entries that it has not acknowledged. */
   Call<WatchRequest, Feeding> | Call<{ readonly kind: 'feeding' }, Feeding>;
 
 const isAnyDown = isDown();
@@ -57,7 +57,7 @@ const isCall: Shape = union({
 export class LearnerServer extends StoreServer<Learned, LearnerCall, never, BucketContext> {
   protected override readonly asks: Shape = isCall;
   protected override readonly tells: Shape = () => false;
-  /** By the watcher's pid. */
+  /** The subscriptions by the watcher's pid. */
   readonly #watching: Map<string, Watching> = new Map();
   #shared!: BucketContext;
 
@@ -74,7 +74,7 @@ export class LearnerServer extends StoreServer<Learned, LearnerCall, never, Buck
     from: From,
     learned: Learned,
   ): CallResult<Learned, Feeding> {
-    // nobody else can say for a watcher what it is to be fed
+    // A process may subscribe only itself.
     if (request.kind === 'watch' && samePid(request.pid, from[0])) this.#watch(request, learned);
     const hasMore = (this.#watching.get(from[0].key)?.feed.bytes ?? 0) > 0;
     const isActive = this.#shared.acceptor?.core.active ?? isExternal(innerOf(this.self).scheduler);

@@ -1,11 +1,13 @@
 /**
- * The learner's part: what this node's acceptor knows to be chosen, fed to those who watch, per key in ballot order.
+ * Distributes the values that this node's acceptor knows to be chosen to the feeds of watchers.
  *
- * Only the newest of several quick changes may become known as chosen. The cells before it passed by in Accepts, and
- * the history of the newest says which of them are its ancestors: those were chosen too, and are fed in their order. A
- * cell that never passed by is missing in what is fed, which whoever watches sees by the histories.
+ * Invariants:
+ * - The changes of a key are sent in ballot order.
+ * - A slow watcher costs bounded memory. Entries above the limit are dropped, and the watcher receives a gap.
  *
- * A watcher that does not keep up costs a bounded number of entries: what is over that is dropped, and it is told so.
+ * Of several quick changes, only the newest may become known as chosen. So the learner keeps the cells that were
+ * proposed to the acceptor. Those that appear in the history of a chosen cell were chosen too, and are sent before it.
+ * If such a cell never reached this node, the watcher detects the gap from the history.
  */
 import type { Atom, Env } from '../../../runtime/index.ts';
 import { addTo, Fifo, removeFrom } from '../../../runtime/internal.ts';
@@ -17,40 +19,43 @@ import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts
 import { Prefixes, selectsOf, type Selector, type Selects } from '../../common/selector.ts';
 import { Lanes, type Drained } from './lanes.ts';
 
-/** Why a watcher may have missed something. */
+/** The reason why a watch may have missed changes. */
 export type GapReason =
-  /** The node's acceptor or learner has restarted or finished a state transfer, or another node's learner feeds now. */
+  /**
+   * The acceptor or learner behind the watch restarted or finished a state transfer, or the watch moved to another
+   * node's learner.
+   */
   | 'restarted'
-  /** More happened than the watcher took. */
+  /** The reader did not keep up with the changes. */
   | 'overflow'
-  /** A change was made that this node never heard of. */
+  /** The notification of a change did not reach this node. */
   | 'missed'
-  /** The key was erased and forgotten before its end was known here. */
+  /** The key was deleted and its tombstone was purged before this node learned of the deletion. */
   | 'forgotten';
 
 export type Fed =
-  /** `cell` null: the key is forgotten. */
+  /** `cell` is null if the key was purged. */
   | { readonly kind: 'cell'; readonly key: Key; readonly cell: Cell | null }
   | { readonly kind: 'gap'; readonly reason: GapReason };
 
-/** Of keys that are watched: cells that were offered and are not known to be chosen. */
+/** The proposed cells of a watched key that are not known to be chosen. `last` is the newest change that was sent. */
 interface Offered {
   last: Ballot;
   cells: Cell[];
 }
 
-/** As many as a cell remembers changes. */
+/** The most proposed cells kept per key. This equals the length of a cell's history. */
 const OFFERS_MAX = 16;
 const KEYS_MAX = 10_000;
-/** Less than this is sent at once. */
+/** A feed with fewer pending bytes sends them at once, and bypasses the send queues. */
 const MUCH_BYTES = 4096;
-/** A message ends with the entry that fills it. */
+/** A message ends with the first entry that reaches this size. */
 const MESSAGE_BYTES = 1 << 19;
-/** Of what a watcher has not taken, sent or not. */
+/** The most bytes, sent or pending, that a watcher has not acknowledged. */
 export const UNTAKEN_BYTES_MAX: number = 64 << 20;
-/** What an entry costs beside its key and its value. */
+/** The assumed overhead of an entry, in addition to its key and value. */
 const ENTRY_BYTES = 256;
-/** Nothing ever overtakes the offer of a put that has lost. */
+/** The size limit for proposed cells. It is needed because no later change displaces the cell of a put that lost. */
 const OFFERED_BYTES_MAX = 16 << 20;
 
 function sizeOf(cell: Cell | null): number {
@@ -61,17 +66,18 @@ function bytesOf(fed: Fed): number {
   return fed.kind === 'gap' ? 0 : fed.key.length + sizeOf(fed.cell);
 }
 
+/** The entries for one watcher, with credit-based flow control. */
 export class Feed {
   readonly selector: Selector;
   readonly selects: Selects;
-  /** The watcher's; null: this one. */
+  /** The watcher's node, or null if that is this node. */
   readonly node: Atom | null;
-  /** Of what is not sent yet. */
+  /** The size of the entries that have not been sent. */
   bytes = 0;
   readonly #send: (list: readonly Fed[]) => void;
   readonly #list: Fed[] = [];
   #credit: number;
-  /** The bytes of each message that is not taken yet, and of all. */
+  /** The size of each message that has not been acknowledged. */
   readonly #sent: Fifo<number> = new Fifo();
   #sentBytes = 0;
   #gap: GapReason | null = null;
@@ -100,7 +106,7 @@ export class Feed {
     this.#gap ??= reason;
   }
 
-  /** The watcher has taken a message with that many. */
+  /** Handles the acknowledgment of one message with `count` entries. */
   taken(count: number): void {
     this.#credit += count;
     this.#sentBytes -= this.#sent.shift() ?? 0;
@@ -132,7 +138,7 @@ export class Learned {
   readonly #offered: Map<Key, Offered> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
   readonly #lanes: Lanes;
-  /** What was offered since all that is kept was last weighed. */
+  /** The size of the cells that were added since the last eviction. */
   #unweighedBytes = 0;
 
   constructor(env: Env, drained?: Drained) {
@@ -159,7 +165,7 @@ export class Learned {
     if (this.#feeds.size === 0) this.#offered.clear();
   }
 
-  /** The acceptor is asked this; whatever it answers, the cell may be chosen. */
+  /** Keeps the cell of a request to the acceptor. The cell may be chosen even if this acceptor refuses it. */
   offered(message: RegisterRequest): void {
     if (message.kind === 'accept') this.#keep(message.key, message.cell);
     else if (message.kind === 'prepare' && message.fast !== null) this.#keep(message.key, message.fast);
@@ -179,7 +185,7 @@ export class Learned {
   }
 
   #push(feeds: readonly Feed[], fed: Fed): void {
-    // one that has something to send is due, or in its lane
+    // A feed with pending bytes is already scheduled for a flush or waits in a send queue.
     for (const feed of feeds) (feed.bytes > 0 ? feed : this.flushSoon(feed)).push(fed);
   }
 
@@ -188,7 +194,9 @@ export class Learned {
     for (const feed of this.#feeds) this.flushSoon(feed).gap(reason);
   }
 
-  /** At the end of this turn it sends what it has by then, or enters its lane. */
+  /**
+   * Schedules the feed for the end of this turn. It then sends its entries, or joins a send queue if they are large.
+   */
   flushSoon(feed: Feed): Feed {
     if (this.#due.size === 0) this.#env.endOfTurn(this.#flush);
     this.#due.add(feed);
@@ -222,7 +230,7 @@ export class Learned {
     if (cells.length > OFFERS_MAX) cells.shift();
   }
 
-  /** The keys with the most go: their loss can only lead to a gap that is reported. */
+  /** Evicts the keys with the largest proposed cells. At worst this causes a gap, which is reported. */
   #weigh(): void {
     const weights = [...this.#offered].map(([key, { cells }]) => ({
       key,
@@ -233,13 +241,15 @@ export class Learned {
       if ((kept += bytes) > OFFERED_BYTES_MAX) this.#offered.delete(key);
   }
 
-  /** The cells that became known with this one, oldest first; none when it is known already. */
+  /**
+   * Returns the chosen cell and its unsent ancestors, oldest first. The result is empty if the cell was already sent.
+   */
   #lineOf(key: Key, cell: Cell): Cell[] {
     const offered = this.#offeredFor(key);
     const newest = newestChange(cell);
     if (!isLower(offered.last, newest)) return [];
     const line = [cell];
-    // a history may have holes behind its second ballot: each cell that is found leads on
+    // A history may skip changes after its second ballot, so the search continues from each ancestor's own history.
     let older = historyOf(cell).slice(1);
     for (let ballot = older.shift(); ballot !== undefined && isLower(offered.last, ballot); ballot = older.shift()) {
       const at = offered.cells.findIndex((one) => sameBallot(newestChange(one), ballot));
@@ -256,7 +266,7 @@ export class Learned {
   #offeredFor(key: Key): Offered {
     const known = this.#offered.get(key);
     if (known !== undefined) return known;
-    // forgetting what was offered can only lead to a gap that is reported
+    // Discarding proposed cells at worst causes a gap, which is reported.
     if (this.#offered.size >= KEYS_MAX) this.#offered.clear();
     const fresh: Offered = { last: ZERO, cells: [] };
     this.#offered.set(key, fresh);

@@ -16,25 +16,28 @@ const CALL_MS = 1000;
 export interface WatchPlan {
   readonly bucket: string;
   readonly selector: Selector;
-  /** How many events, and how many entries of a feed, may wait. */
+  /** The limit for buffered events, and for unacknowledged entries of the feed. */
   readonly eventsMax: number;
 }
 
 interface Feeder {
   readonly id: number;
-  /** The learner's and its node's. */
+  /** The names of the learner and its node. */
   readonly name: string;
   readonly to: Pid | RemoteName;
   readonly monitor: Ref;
   readonly isEnd: (message: unknown) => boolean;
 }
 
-/** When another node's learner has last fed any watch of the thread: its answers may wait behind much of that. */
+/**
+ * The time at which each remote learner last sent entries to any watch of this thread. A learner that is still sending
+ * is alive, even if its reply to a call is delayed behind those entries.
+ */
 const fedAtMs: WeakMap<Scheduler, Map<string, number>> = new WeakMap();
 
 export class Subscription {
   feeder: Feeder | null = null;
-  /** No member feeds it. */
+  /** True if no voting member was found. The watch then depends on polling. */
   isAlone = false;
   readonly #at: Scheduler;
   readonly #self: Self;
@@ -49,19 +52,19 @@ export class Subscription {
     this.#fedAtMs = fedAtMs.get(at) ?? new Map<string, number>();
     fedAtMs.set(at, this.#fedAtMs);
     markInternal(self);
-    // The time is noted on arrival, because the watcher does not read its mailbox while it waits in `ask`.
+    // The time is recorded on arrival, because the watcher does not read its mailbox while it waits in `checkSource`.
     innerOf(self).onRemoteMessage = (message) => {
       const feeder = isLearnedTerm(message) ? this.withId(message[1]) : null;
       if (feeder !== null) this.#fedAtMs.set(feeder.name, at.env.now());
     };
   }
 
-  /** Returns null for the id of an abandoned feeder. */
+  /** Returns null for the id of an abandoned source. */
   withId(id: number): Feeder | null {
     return this.feeder?.id === id ? this.feeder : null;
   }
 
-  /** Abandons the current feeder and subscribes again. Resolves to false if no learner answered. */
+  /** Abandons the current source and subscribes again. Resolves to false if no learner answered. */
   async renew(): Promise<boolean> {
     const { bucket } = this.#plan;
     if (this.feeder !== null) this.#self.demonitor(this.feeder.monitor, { flush: true });
@@ -115,8 +118,8 @@ export class Subscription {
   }
 
   /**
-   * Checks the feeder. It is `lost` if it no longer learns what is chosen and should be replaced, and `busy` if it has
-   * undelivered events that a poll would overtake.
+   * Checks the learner that feeds the watch. It is `lost` if it no longer learns what is chosen and should be replaced,
+   * and `busy` if it has undelivered events that a poll would overtake.
    */
   async ask(): Promise<'calm' | 'busy' | 'lost'> {
     if (this.feeder === null) return 'calm';
@@ -124,12 +127,12 @@ export class Subscription {
     const askedAtMs = this.#at.env.now();
     const feeding = await this.#feedingOf(to);
     if (feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs) return 'busy';
-    // Each new subscription reports a gap, so a watch without a voting feeder keeps it until some member votes.
+    // Each new subscription reports a gap, so a watch without a voting source keeps it until some member votes.
     if (feeding?.isActive !== true && (!this.isAlone || (await this.#activeMember()) !== null)) return 'lost';
     return feeding?.hasMore === true ? 'busy' : 'calm';
   }
 
-  /** The other members that are connected, in any order. */
+  /** The other connected members, starting at a random one. */
   async #members(): Promise<string[]> {
     const proposer = nameAtom(proposerName(this.#plan.bucket));
     const view = await orNull(ProposerServer.call(proposer, { kind: 'view' }, { self: this.#self }));

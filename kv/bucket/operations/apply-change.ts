@@ -1,6 +1,6 @@
 /**
- * A caller's change function on a cell. It gets a value of its own, and what it gives back is encoded at once, so that
- * it can change neither the cell nor what becomes of it. A value that comes back as it was writes nothing.
+ * Applies a caller's change function to a cell. The function receives its own copy of the value, and its result is
+ * encoded immediately, so it cannot mutate stored data. If it returns the value unchanged, nothing is written.
  */
 import { AsyncResource } from 'node:async_hooks';
 import { StoreError, writeOnce } from '../../errors.ts';
@@ -11,22 +11,25 @@ import { guarded } from '../../paxos/guard.ts';
 import type { Cell, Guard, Lifetime } from '../../paxos/messages.ts';
 
 /**
- * Gets the present value, null when there is none, and gives the next one, null to end it. It must be pure, and
- * answer at once: it may run several times for one change.
+ * Computes the next value of a key from its current value. It receives null if the key does not exist, and returns null
+ * to delete the key. It must be synchronous and free of side effects, because it may run several times for one change.
  */
 export type ChangeFunction<T = unknown> = (value: T | null) => T | null;
 
-/** Values are encoded; null: there is none. */
+/** The result of a change function. Values are encoded, and null means that the key does not exist. */
 export type Applied =
-  /** Nothing to write: this is the value. */
+  /** Nothing needs to be written, and `value` is the current value. */
   | { readonly kind: 'keep'; readonly value: string | null }
   | { readonly kind: 'write'; readonly value: string | null }
-  /** It threw. */
+  /** The function threw. */
   | { readonly kind: 'failed'; readonly error: unknown }
-  /** It gave what cannot be stored, or would change what never changes, or comes too late. */
+  /** The result cannot be stored, the key is write-once, or the write is fenced. */
   | { readonly kind: 'refused'; readonly error: StoreError };
 
-/** From a change of our own: written also when it is what was there, for the lifetime and the guard that go with it. */
+/**
+ * Lets an internal change function force a write of an unchanged value, so that the lifetime and fencing token are
+ * updated.
+ */
 export class Anew {
   readonly value: unknown;
 
@@ -35,12 +38,12 @@ export class Anew {
   }
 }
 
-/** From a change of our own: nothing is written, whatever is there. */
+/** Returned by an internal change function to write nothing. */
 export const AS_IT_IS: unique symbol = Symbol('as it is');
 
 let changesUnderWay = 0;
 
-/** Whether the code that runs now was called by a change function. */
+/** Whether a change function is on the call stack. */
 export function isInChange(): boolean {
   return changesUnderWay > 0;
 }
@@ -48,8 +51,8 @@ export function isInChange(): boolean {
 export function applyChange(change: ChangeFunction, cell: Cell | null): Applied {
   const isThere = cell !== null && cell.live;
   const before = isThere ? (cell.value as string) : null;
-  // Looking at what it gave may throw too (a getter), and what is thrown in the proposer's step ends the proposer, for
-  // everybody.
+  // Inspecting the result can throw too, for example in a getter. An exception that escaped into the proposer's step
+  // would crash the proposer for all callers.
   try {
     changesUnderWay += 1;
     const given = decodeValue(before);
@@ -68,9 +71,10 @@ export function applyChange(change: ChangeFunction, cell: Cell | null): Applied 
   }
 }
 
-/** For the proposer's step. What was applied is the result; a draft is there only for what is to be written. */
+/** Wraps a change function for the proposer's step. The operation's result is an `Applied`. */
 export function changeOf(change: ChangeFunction, lifetime: Lifetime | null | 'kept', guard: Guard | null): Change {
-  // As its caller, also in a later round: what it begins as the proposer, a task that fails for one, would end that.
+  // The function always runs in its caller's async context. Otherwise a task that it starts would belong to the
+  // proposer, and the failure of that task would terminate the proposer.
   const caller = new AsyncResource('quorate.change');
   return (cell, b) => {
     const applied = caller.runInAsyncScope(applyChange, null, change, cell);
@@ -80,29 +84,29 @@ export function changeOf(change: ChangeFunction, lifetime: Lifetime | null | 'ke
   };
 }
 
-/** A later holder has been there. */
+/** The result of a write that the key's fencing record refuses. */
 export function refusedBy(cell: Cell | null, guard: Guard | null): Applied {
   return { kind: 'refused', error: fenced(cell?.guard, guard) };
 }
 
-/** Also the very thing that was given may have been changed in place. */
+/** Compares objects by their encoding, because the function may have mutated its argument and returned it. */
 function isAsBefore(next: unknown, given: unknown, before: string | null): boolean {
   if (typeof next !== 'object' || next === null) return Object.is(next, given);
   const encoded = encodeValue(next);
-  if (!encoded.ok) return false; // whoever stores what cannot be stored any more says why
+  if (!encoded.ok) return false; // `checkNext` reports why the value cannot be stored.
   if (encoded.value === before) return true;
-  // not all that is read is written the same again: `float(1)` is read as 1
+  // Decoding and encoding can change the bytes. For example, `float(1)` is decoded as 1.
   const read = encodeValue(decodeValue(before));
   return read.ok && read.value === encoded.value;
 }
 
 function checkNext(next: unknown): Applied {
-  // a function without `return` gives undefined too
+  // This usually means that the function has no `return` statement.
   if (next === undefined)
     return refuse('', 'the change gave undefined: return the new value, the given one to leave it, or null to end it');
   if (next === null) return { kind: 'write', value: null };
   if (typeof (next as { then?: unknown }).then === 'function') {
-    // what becomes of it is nobody's affair any more
+    // The promise is discarded, so its rejection must not be reported as unhandled.
     Promise.resolve(next).catch(() => undefined);
     return { kind: 'refused', error: notAtOnce() };
   }

@@ -1,52 +1,56 @@
-/** The option `holding` of writes: a hold as the guard that goes with them, or why it cannot be one. */
+/** The `holding` option of writes: its types, its validation and the errors of fenced writes. */
 import { describeValue } from '../../../runtime/internal.ts';
 import { StoreError } from '../../errors.ts';
 import { decodeKey, encodeKey, invalid, type Checked } from '../../key.ts';
 import type { Guard } from '../../paxos/messages.ts';
 import { isCount } from '../../common/shape.ts';
 
+/** The state of a lock as its holder sees it. */
 export type HoldState =
-  /** Nobody else has it. */
+  /** The lock is held. */
   | 'held'
-  /** A quorum has not been heard for a while; if that goes on the lock is lost. */
+  /** The lease has not been renewed for a while. If that continues, the lock is lost. */
   | 'doubtful'
-  /** Somebody else may have it. */
+  /** The lock is lost, and another holder may have acquired it. */
   | 'lost'
+  /** The holder has released the lock. */
   | 'released';
 
-/** What a write has to know of the lock that it is made under. The `Hold` of a lock is one. */
+/** The properties of a held lock that a fenced write needs. Every `Hold` implements this interface. */
 export interface HeldLock {
+  /** The key of the lock. */
   readonly key: unknown;
   /**
    * The fencing token: a safe integer that increases each time this lock is granted. A resource that remembers the
    * highest token can refuse writes with a lower one.
    */
   readonly token: number;
-  /** Nobody else holds the lock at the same time. Only such a hold can guard writes (`holding`). */
+  /** Whether the lock is exclusive rather than shared. Only an exclusive lock can be passed as `holding`. */
   readonly isExclusive: boolean;
   readonly state: HoldState;
   /**
-   * Aborts when the lock is lost; `reason` is a StoreError, `lock_lost`. And when this node stops (`stopped`): the lock
-   * is held on for some seconds, so that work can be finished.
+   * Aborts when the lock is lost, with a `StoreError` of code `lock_lost` as its reason. It also aborts when this node
+   * stops (`stopped`). The lock is then held for a few more seconds, so that the work can finish.
    */
   readonly signal: AbortSignal;
 }
 
+/** The option that fences a write with a lock. */
 export interface UnderLock {
   /**
-   * A lock that the writer holds. The key remembers it with its token, and from then on refuses what comes with a lower
-   * one (`fenced`): a holder that was paused, lost the lock and wakes up overwrites nothing, whatever the clocks did.
+   * An exclusive lock that the writer holds. The key stores the lock and its token in a fencing record, and from then
+   * on refuses writes with a lower token (`fenced`). A holder that was paused and lost the lock therefore cannot
+   * overwrite its successor's data, regardless of clocks.
    *
-   * - The lock must be exclusive. Lost or released, it is refused without asking anybody (`lock_lost`). A write that
-   *   was begun before goes on, with `noQuorum: 'retry'` for as long as it takes: only the key can refuse that.
-   * - A write without `holding` is made as ever, and leaves the guard as it is. What has nothing to write is
-   *   not refused, and raises no token.
-   * - A key that ended remembers its guard for 24 hours, as by an `until` of who ended it; so does one that is fenced
-   *   without a value. Only this rests on clocks: one that is wrong by hours can make it that much shorter.
-   * - A key has one guard: another lock is refused, until its holder takes the key over with `hold.fence(key)`.
+   * - If the lock is already lost or released, the write fails with `lock_lost`. A write that has already started
+   *   continues, and only the fencing record can refuse it.
+   * - A write without `holding` is never fenced, and leaves the fencing record unchanged.
+   * - An operation that writes nothing is not fenced, and does not raise the token.
+   * - A key that is deleted, or fenced without a value, keeps its fencing record for 24 hours of system time.
+   * - A key has one fencing record. It refuses another lock until that lock's holder calls `hold.fence(key)`.
    *
-   * The key only knows what it was told: each key is an agreement of its own, and a write cannot look into the lock.
-   * Whoever has got the lock calls `hold.fence(key)` before it reads what it is going to change.
+   * A key knows only the tokens that it has received. A new holder should therefore call `hold.fence(key)` before it
+   * reads a value that it is going to change.
    */
   readonly holding?: HeldLock;
 }
@@ -62,14 +66,14 @@ export function readHolding(holding: HeldLock | undefined): Checked<Guard | null
   return lock.ok ? { ok: true, value: { lock: lock.value, token: holding.token } } : invalid(path, lock.message);
 }
 
-/** Why the holder must not write any more; null: it may. */
+/** Returns the `lock_lost` error if the lock is lost or released, and otherwise null. */
 export function lossOf(holding: HeldLock | undefined): StoreError | null {
   if (holding?.state !== 'lost' && holding?.state !== 'released') return null;
   const text = `the lock of ${describeValue(holding.key)} is ${holding.state}, so nothing is written under it`;
   return new StoreError('lock_lost', 'not-applied', text, { cause: holding.signal.reason });
 }
 
-/** What a key says that knows of a later holder, or of another lock. */
+/** The error for a write with the token `given` that the fencing record `known` refuses. */
 export function fenced(known: Guard | undefined, given: Guard | null): StoreError {
   const nameOf = (guard: Guard | null | undefined): string => (guard ? describeValue(decodeKey(guard.lock)) : 'nobody');
   const text =

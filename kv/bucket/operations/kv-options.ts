@@ -1,4 +1,4 @@
-/** Options of store operations: a wrong one is an `invalid_value` that names it, and nothing is stored. */
+/** The options of store operations and their validation. An invalid option fails with `invalid_value`. */
 import { isAtom, isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
 import { presentEnv, unwrapSelf } from '../../../runtime/internal.ts';
 import { accepted, encodeKey, invalid, isName, type Checked } from '../../key.ts';
@@ -19,44 +19,61 @@ import {
 import { createPrefix, type Selector } from '../../common/selector.ts';
 import { lossOf, readHolding, type UnderLock } from './holding.ts';
 
+/** The options that the reads and writes of `PaxosKV` have in common. */
 export interface CommonOptions {
+  /** The bucket of the key, which must run on this node. Default: `'PaxosKV'`. */
   readonly bucket?: string | Atom;
-  /** What to do without a quorum: answer `no_quorum` (default), try again until there is one, or reject. */
+  /**
+   * What happens without a quorum:
+   *
+   * - `'return'` (default) resolves to a result with the error `no_quorum`.
+   * - `'retry'` waits for a quorum until `timeoutMs` has passed.
+   * - `'fail'` rejects with `no_quorum`.
+   */
   readonly noQuorum?: 'return' | 'retry' | 'fail';
-  /** Cancels the operation; the error says whether what was begun may still take effect. */
+  /**
+   * Cancels the operation, which rejects with `aborted`. The error's `outcome` says whether it may still take effect.
+   */
   readonly signal?: AbortSignal;
-  /** How long the whole operation may take; default 10 s, with `noQuorum: 'retry'` for ever. */
+  /** The timeout for the whole operation in milliseconds. Default: 10,000, or no limit with `noQuorum: 'retry'`. */
   readonly timeoutMs?: number;
 }
 
+/** Options for `PaxosKV.get`, `PaxosKV.pid` and `PaxosKV.node`. */
 export interface GetOptions<T = unknown> extends CommonOptions {
-  /** What to answer when there is no value. */
+  /** The value to return, with the token 0, instead of the error `not_found`. */
   readonly default?: T;
 }
 
-/** Of what makes no agreement and so waits for none. */
+/** Options for `PaxosKV.instanceStatus`, which needs no quorum. */
 export type StatusOptions = Omit<CommonOptions, 'noQuorum'>;
 
+/** Options for `kv.list` and `PaxosKV.scan`. */
 export interface ScanOptions extends Pick<CommonOptions, 'signal' | 'bucket'> {
-  /** Only keys that begin so: a string, or an array or tuple of the first elements. */
+  /**
+   * Selects the keys with this prefix: the beginning of a string key, or the first elements of an array or tuple key.
+   */
   readonly prefix?: unknown;
-  /** Not more than so many. */
+  /** The maximum number of keys, a positive integer. Default: no limit. */
   readonly limit?: number;
 }
 
+/** Options for `PaxosKV.keys`. */
 export interface KeysOptions extends StatusOptions, ScanOptions {
-  /** Say `no_quorum` instead of an empty list. */
+  /** Resolves to a tagged result instead of an array, so that a missing quorum is not mistaken for an empty bucket. */
   readonly strict?: boolean;
 }
 
-/** Of waiting for a bucket. */
+/** Options for `waitForBucket`. Here `timeoutMs` has no limit by default. */
 export type WaitOptions = Pick<CommonOptions, 'signal' | 'timeoutMs'>;
 
+/** Options for `kv.watch` and `PaxosKV.watch`. */
 export interface WatchOptions {
+  /** The bucket to watch, which must run on this node. Default: `'PaxosKV'`. */
   readonly bucket?: string | Atom;
-  /** Ends the watch. */
+  /** Ends the iteration without an error. */
   readonly signal?: AbortSignal;
-  /** How many events may wait for the reader before it misses some; default 1000. */
+  /** The number of events buffered for a slow reader. A reader that falls further behind gets a gap. Default: 1,000. */
   readonly eventsMax?: number;
 }
 
@@ -64,31 +81,39 @@ export interface WatchOptions {
 export interface Lifetimes {
   /** Time to live: the key expires this many milliseconds after the call. It cannot be combined with `until`. */
   readonly ttlMs?: number;
-  /** The key is deleted when this process exits. */
+  /** The key is deleted when this process exits or its node is lost. */
   readonly pid?: Pid | Self;
   /**
-   * The key goes when that node goes down or disconnects. Another node is asked first which run of it is meant. If it
-   * cannot say within half a second, as an Erlang node, or `pid` is given too, only members that see it go know that
-   * it went: when they restart before the key is erased, and the node is back, the key stays.
+   * The key is deleted when this node goes down or disconnects. Pass a full node name, such as `n1@127.0.0.1`.
+   *
+   * The key is bound to the node's current incarnation, so voters that were down detect a restart of the node too. That
+   * does not apply if `pid` is also given, or if the node does not identify itself within 500 ms, as an Erlang node
+   * never does.
    */
   readonly node?: Atom | string;
-  /** The key goes when the present incarnation of that key of the same bucket goes. */
+  /**
+   * The key is deleted when this other key of the same bucket is deleted, or at once if the other key does not exist.
+   */
   readonly key?: unknown;
   /**
-   * The key goes at that system time, in milliseconds; at once when that has passed. One more than two years ago, as
-   * is a time in seconds, is an `invalid_value`.
+   * The key expires at this system time, in milliseconds since the Unix epoch, or at once if that time has passed. A
+   * time more than two years in the past, such as a timestamp in seconds, fails with `invalid_value`.
    */
   readonly until?: number;
 }
 
+/** Options for `PaxosKV.put`. */
 export interface PutOptions extends CommonOptions, Lifetimes, UnderLock {}
 
-/** Of what rejects where `PaxosKV` answers: without a quorum it rejects with `no_quorum`, or waits for one. */
+/** The options that `kv`, `CASPaxos` and `Versions` have in common. */
 export interface RegisterOptions extends Omit<CommonOptions, 'noQuorum'> {
+  /**
+   * Without a quorum, `'fail'` (default) rejects with `no_quorum`, and `'retry'` waits until `timeoutMs` has passed.
+   */
   readonly noQuorum?: 'fail' | 'retry';
 }
 
-/** Of writes of registers. */
+/** Options for the writes of `kv` and `CASPaxos`. */
 export interface WriteOptions extends RegisterOptions, Lifetimes, UnderLock {}
 
 export interface ReadOptions {
@@ -97,11 +122,11 @@ export interface ReadOptions {
 }
 
 export interface ReadGuarded extends ReadOptions {
-  /** Null: no lock is held for it. */
+  /** The lock and token from `holding`, or null for an unfenced write. */
   readonly guard: Guard | null;
 }
 
-/** The lifetimes of a key as they were given; all null: none. */
+/** The validated options of a write. Each lifetime is null if it was not given. */
 export interface ReadLifetimes extends ReadGuarded {
   readonly pid: Pid | null;
   readonly node: string | null;
@@ -110,12 +135,12 @@ export interface ReadLifetimes extends ReadGuarded {
 }
 
 const UNTIL_RULE = 'until must be a system time in milliseconds, as in now() + 60_000';
-/** Nobody means a time that is longer ago; one in seconds is. */
+/** An `until` further in the past than this is taken for a mistake, such as a timestamp in seconds. */
 const TWO_YEARS_MS = 730 * 86_400_000;
 const LAST_DATE_MS = 8.64e15;
 export const TIMEOUT_MS_DEFAULT = 10_000;
 const EVENTS_MAX_DEFAULT = 1000;
-/** The bucket that is used when none is given. */
+/** The name of the bucket that operations use when their options name none. */
 export const DEFAULT_BUCKET = 'PaxosKV';
 
 const BUCKET: OptionRule = [isBucketName, "the name of a bucket, such as 'jobs'"];
@@ -135,12 +160,12 @@ export function readGetOptions(options: GetOptions): Checked<ReadOptions> {
   return readCommon(options, GET_RULES);
 }
 
-/** Of operations that reject. @throws `invalid_value` */
+/** Validates the options of a read. @throws `invalid_value` */
 export function registerOptions(of: string, options: RegisterOptions): ReadOptions {
   return accepted(of, readCommon(options, COMMON_RULES));
 }
 
-/** The same, with a lock. @throws `invalid_value`, `lock_lost` */
+/** Validates the options of a write that accepts `holding` but no lifetimes. @throws `invalid_value`, `lock_lost` */
 export function holdingOptions(of: string, options: RegisterOptions & UnderLock): ReadGuarded {
   const read = accepted(of, readCommon(options, HOLDING_RULES));
   const guard = accepted(of, readHolding(options.holding));
@@ -148,7 +173,7 @@ export function holdingOptions(of: string, options: RegisterOptions & UnderLock)
   return { ...read, guard };
 }
 
-/** The same, with lifetimes too. @throws `invalid_value`, `lock_lost` */
+/** Validates the options of a write that accepts `holding` and lifetimes. @throws `invalid_value`, `lock_lost` */
 export function writeOptions(of: string, options: WriteOptions): ReadLifetimes {
   const read = accepted(of, readPutOptions(options));
   assertHeld(options);
@@ -176,7 +201,7 @@ export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Ch
   return read.ok ? readCommon({ ...options, timeoutMs: options.timeoutMs ?? Infinity, bucket }, STATUS_RULES) : read;
 }
 
-/** Which keys, and how many at most. */
+/** The validated options of a listing. */
 type ReadListing = ReadOptions & { readonly selector: Selector | null; readonly limit: number };
 
 export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_RULES): Checked<ReadListing> {
@@ -199,7 +224,7 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   const pid = unwrapSelf(options.pid);
   if (pid !== undefined && !isPid(pid)) return invalid('options.pid', 'pid must be a pid');
   const nodeName = isAtom(node) ? node.name : node;
-  // a node that cannot be there has ended at once, and the key with it
+  // A node with an invalid name would count as down, so the key would be deleted at once.
   if (nodeName !== undefined && !(isName(nodeName) && nodeName.includes('@')))
     return invalid('options.node', 'node must be the whole name of a node, as n1@127.0.0.1, of at most 255 characters');
   const until = readExpiry(options);

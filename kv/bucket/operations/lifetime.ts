@@ -10,15 +10,15 @@ import { plain, type Style } from './results.ts';
 import { runRequest } from './run-request.ts';
 
 interface Given {
-  /** Null when none was given. */
+  /** Null if the options contain no lifetime. */
   readonly lifetime: Lifetime | null;
-  /** What is left for the operation itself. */
+  /** The part of the timeout that remains for the write. */
   readonly timeoutMs: number;
 }
 
 /**
- * Runs an operation at once, except for a key that is bound to another key or node. That is looked up first: rejects
- * as a read does.
+ * Calls `run` with the lifetime of a write. The call is synchronous, unless the key is bound to another key or to a
+ * remote node, whose incarnation must be looked up first. That lookup can reject like a read.
  */
 export function withLifetime<T>(
   read: ReadLifetimes,
@@ -27,7 +27,7 @@ export function withLifetime<T>(
 ): Promise<T> {
   const { timeoutMs, pid, node, otherKey, until } = read;
   if (otherKey === null && pid === null && node === null && until === null) return run({ lifetime: null, timeoutMs });
-  // members watch one process for a key
+  // Acceptors monitor only one process per key, so a key with a `pid` gets no anchor.
   const at = node === null || pid !== null ? null : (findScheduler() ?? null);
   const isOwn = at !== null && at.nodeName.name === node;
   const lifetime = anchored({ pid, node, key: null, until }, isOwn ? at.whereis(ANCHOR) : undefined);
@@ -36,7 +36,10 @@ export function withLifetime<T>(
   return lookUp(lifetime, read, options, asking).then(run);
 }
 
-/** The present run of the node, and incarnation of the other key; without that key the lifetime is over already. */
+/**
+ * Adds the current incarnations of the node and the other key. If the other key is absent, the lifetime has already
+ * ended.
+ */
 async function lookUp(
   lifetime: Lifetime,
   read: ReadLifetimes,
@@ -60,7 +63,7 @@ function anchored(lifetime: Lifetime, anchor: Pid | undefined): Lifetime {
   return anchor === undefined ? lifetime : { ...lifetime, anchor };
 }
 
-/** What a read found, null when nothing is there. */
+/** Maps the outcome of a read to its cell, or to null if the key does not exist. */
 export const liveCell: Style<Cell | null> = plain((outcome) =>
   outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null,
 );

@@ -1,7 +1,9 @@
 /**
- * The two styles of answers. `PaxosKV` resolves to a tagged result for all that happens at run time, and rejects only
- * on an abort and where `noQuorum: 'fail'` asks for it. Everything else resolves to the plain value, or rejects with
- * StoreError. Codes and outcomes are the same, see `errors.ts`.
+ * The two styles in which store functions report their results. Both use the codes and outcomes of `errors.ts`.
+ *
+ * - Tagged: `PaxosKV` resolves to `{ ok: true, ... }` or `{ ok: false, ... }`. It rejects only on an abort, and without
+ *   a quorum if `noQuorum` is `'fail'`.
+ * - Plain: all other functions resolve to the value or reject with a `StoreError`.
  */
 import type { Refusal } from '../requests.ts';
 import { noQuorum, unknownOutcome, StoreError, type StoreErrorCode } from '../../errors.ts';
@@ -10,6 +12,7 @@ import { versionOf } from '../../paxos/change.ts';
 import type { Outcome } from '../../paxos/decide.ts';
 import type { Cell } from '../../paxos/messages.ts';
 
+/** The result of a successful `PaxosKV` operation. */
 export interface Found<T = unknown> {
   readonly ok: true;
   readonly value: T;
@@ -20,14 +23,14 @@ export interface Found<T = unknown> {
   readonly token: number;
 }
 
-/** What was asked about is not there. */
+/** The result of a read if the key does not exist, or does not have the requested lifetime. */
 export interface NotFound {
   readonly ok: false;
   readonly error: 'not_found';
   readonly outcome: 'not-applied';
 }
 
-/** Why there is no answer; `outcome` says whether the operation may have taken effect. */
+/** The result of a failed `PaxosKV` operation. `outcome` says whether the operation took effect. */
 export interface Failed {
   readonly ok: false;
   readonly error: Exclude<StoreErrorCode, 'invalid_value' | 'aborted'>;
@@ -35,23 +38,27 @@ export interface Failed {
   readonly message: string;
 }
 
-/** A key, a value or an option cannot be: nothing was done. */
+/** The result for an invalid key, value or option. The operation had no effect. */
 export interface Refused extends Invalid {
   readonly ok: false;
 }
 
+/** The result of `PaxosKV.put`. */
 export type PutResult<T = unknown> = Found<T> | Failed | Refused;
+/** The result of `PaxosKV.get`, `PaxosKV.pid` and `PaxosKV.node`. */
 export type GetResult<T = unknown> = Found<T> | NotFound | Failed | Refused;
+/** The result of `PaxosKV.keys` with `strict: true`. */
 export type KeysResult = { readonly ok: true; readonly value: readonly unknown[] } | Failed | Refused;
 
-/** What outcomes and errors are to a caller: a result, or thrown. */
+/** Converts the outcome of an operation to what its caller receives. */
 export interface Style<T> {
-  /** Gets only what was done. */
+  /** Converts the outcome of a successful operation. */
   readonly answer: (outcome: Done) => T;
+  /** Converts an error to a result, or throws it. */
   readonly refuse: (error: StoreError, isNoQuorumThrown: boolean) => T;
 }
 
-/** An operation that is done; `applied`: and changed again since. */
+/** A successful outcome. `applied` means that the change took effect and has been overwritten since. */
 export type Done = Outcome & { readonly kind: 'ok' | 'applied' };
 
 export function isDone(outcome: Outcome | Refusal): outcome is Done {
@@ -60,7 +67,7 @@ export function isDone(outcome: Outcome | Refusal): outcome is Done {
 
 export const NOT_FOUND: NotFound = { ok: false, error: 'not_found', outcome: 'not-applied' };
 
-/** The plain style: errors are thrown. */
+/** The plain style, which throws all errors. */
 export function plain<T>(answer: Style<T>['answer']): Style<T> {
   return { answer, refuse: rethrow };
 }
@@ -69,7 +76,9 @@ function rethrow(error: StoreError): never {
   throw error;
 }
 
-/** The tagged style: errors are results, all but those that callers ask to get thrown. */
+/**
+ * The error handler of the tagged style. It throws `aborted`, and `no_quorum` if requested, and returns other errors.
+ */
 export function toFailed(error: StoreError, isNoQuorumThrown: boolean): Failed {
   const { code, outcome, message } = error;
   if (code === 'aborted' || (code === 'no_quorum' && isNoQuorumThrown)) throw error;
@@ -80,13 +89,13 @@ export function found<T>(value: T, cell: Cell | null): Found<T> {
   return Object.defineProperty({ ok: true, value } as Found<T>, 'token', { value: versionOf(cell) });
 }
 
-/** The error of an operation that was not answered. */
+/** The error for an unsuccessful outcome. */
 export function failureOf(outcome: Outcome | Refusal, bucket: string): StoreError {
   if (outcome.kind === 'refused') return new StoreError('invalid_value', 'not-applied', outcome.message);
   return outcome.kind === 'no_quorum' ? noQuorum(bucket) : unknownOutcome(bucket);
 }
 
-/** For a `catch` of those who answer with results. */
+/** Converts a caught `StoreError` to a tagged result, and rethrows any other error. */
 export function asFailed(error: unknown): Failed {
   if (error instanceof StoreError) return toFailed(error, false);
   throw error;

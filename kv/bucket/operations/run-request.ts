@@ -1,8 +1,11 @@
 /**
- * The one way from the functions of the store to a bucket's proposer: by a plain call where the bucket runs on this
- * thread, else by messages. What is here beside the way: one deadline for the whole operation, aborting, trying again
- * without a quorum, and waiting for a proposer that is being restarted. A bucket that does not run on this node rejects
- * with `no_bucket`.
+ * Passes an operation from the store's API to the bucket's proposer: by a function call if the bucket runs on this
+ * thread, and otherwise by a message. This module also handles aborts, retries without a quorum, and waiting for a
+ * proposer that is restarting.
+ *
+ * Invariants:
+ * - All retries of an operation share one deadline.
+ * - An operation is retried only if it certainly had no effect.
  */
 import type { Env } from '../../../runtime/index.ts';
 import {
@@ -25,15 +28,16 @@ import type { CommonOptions } from './kv-options.ts';
 import { failureOf, isDone, type Style } from './results.ts';
 
 export const RETRY_MS = 50;
-/** How often a restarting proposer is looked for. */
+/** The interval at which a restarting proposer is polled. */
 const RESTART_MS = 5;
-/** How long it takes a bucket that is stopped to go, at most, once its proposer has ended. */
+/** How long the other processes of a stopping bucket may outlive its proposer. */
 const STOPPING_MS = 100;
-/** How long an aborted operation waits to hear from another thread whether it took effect. */
+/** How long an aborted operation waits for the proposer's thread to report whether it took effect. */
 const ABORT_MS = 100;
 
 /**
- * Runs an operation. On the bucket's own thread, and with nothing special asked for, that is one call and one promise.
+ * Runs an operation. On the bucket's own thread, without `signal` or retries, this costs one call and one promise. The
+ * operation fails with `no_bucket` if the bucket does not run on this node.
  */
 export function runRequest<T>(
   bucket: string,
@@ -56,7 +60,7 @@ function runFollowed<T>(
   return by.follow(step, () => runUnseen(bucket, request, options, style));
 }
 
-/** An operation of several requests, as one for who follows. */
+/** Traces an operation that consists of several requests as one span. */
 export function asOperation<T>(bucket: string, what: string, key: unknown, fn: () => Promise<T>): Promise<T> {
   return follower === null ? fn() : follower.follow({ kind: 'store', of: bucket, what, key: () => key }, fn);
 }
@@ -91,8 +95,8 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
 }
 
 /**
- * Runs what only the bucket's own thread can run; null where the proposer is not on this thread now: then nothing was
- * done.
+ * Runs a request that only a proposer on this thread can run. Resolves to null, without any effect, if the proposer is
+ * not on this thread.
  */
 export async function runHere<T>(
   at: Scheduler,
@@ -107,7 +111,7 @@ export async function runHere<T>(
     if (options.signal?.aborted === true) throw aborted('not-applied');
     if (wasHere && !isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
     const engine = engineHere(at, bucket);
-    // also after its restart, which may be on another thread
+    // A restarted proposer may be on another thread.
     if (engine === null) return null;
     const settled = await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal);
     if (settled.kind === 'ended') {
@@ -124,11 +128,12 @@ function finish<T>(outcome: Finished, bucket: string, options: CommonOptions, { 
   return isDone(outcome) ? answer(outcome) : refuse(failureOf(outcome, bucket), options.noQuorum === 'fail');
 }
 
-/** What the proposer has answered. */
+/** An outcome that the proposer itself reported. */
 type Finished = Exclude<Settled, { readonly kind: 'ended' | 'lost' }>;
 
 /**
- * The proposer ended under an operation: with its bucket, which takes a moment to go, or alone, and then it comes back.
+ * Throws the error for an operation whose proposer exited after sending it. It waits briefly to tell a stopping bucket
+ * (`stopped`) from a restarting proposer (`unknown`).
  */
 async function explainLoss(at: Scheduler, bucket: string): Promise<never> {
   const deadline = at.env.now() + STOPPING_MS;
@@ -136,7 +141,7 @@ async function explainLoss(at: Scheduler, bucket: string): Promise<never> {
   throw isBucketHere(at, bucket) ? unknownOutcome(bucket) : stopped(bucket, 'unknown');
 }
 
-/** What went wrong on the way, as the caller's style has it. */
+/** Passes a `StoreError` from `work` to the error handler of the caller's style. */
 export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options: CommonOptions): Promise<T> {
   try {
     return await work;
@@ -146,7 +151,9 @@ export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options
   }
 }
 
-/** Rejects for a question that too few members have answered. */
+/**
+ * Rejects a request that too few members answered: with `no_quorum`, or with `no_bucket` if the bucket is not running.
+ */
 export function refuseUnanswered(at: Scheduler, bucket: string): Promise<never> {
   return refuseNextTurn(at.env, isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
 }
@@ -156,8 +163,8 @@ function engineHere(at: Scheduler, bucket: string): LocalProposer | null {
 }
 
 /**
- * Runs an operation with all that callers may ask for: again and again while there is no quorum, or no proposer for a
- * moment.
+ * The slow path. It supports `signal`, and retries while the proposer is restarting or, with `noQuorum: 'retry'`, while
+ * there is no quorum.
  */
 async function runPatiently<T>(
   at: Scheduler,
@@ -243,7 +250,7 @@ function runOn(
       reject(aborted(operation.isExposed ? 'unknown' : 'not-applied'));
       engine.cancel(operation);
     };
-    // a change function that aborts does so in the middle of a step of the proposer
+    // A change function that aborts the signal runs inside a step of the proposer, which must finish first.
     const unlisten = onAbort(signal, () => (isInChange() ? at.env.defer(cancel) : cancel()));
     engine.run(operation);
   });

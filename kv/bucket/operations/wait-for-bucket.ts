@@ -1,4 +1,4 @@
-/** Waiting until a bucket of this node works. */
+/** `waitForBucket`: waits until a bucket is available on this node. */
 import type { Atom } from '../../../runtime/index.ts';
 import { hasStopped, runningScheduler } from '../../../runtime/internal.ts';
 import { isBucketHere } from '../client.ts';
@@ -13,23 +13,26 @@ import { asOperation, RETRY_MS, runRequest } from './run-request.ts';
 import { refuseNoNode } from '../../common/scheduler.ts';
 import { pause, within } from '../../common/waiting.ts';
 
-/** Each further probe gets twice as long: over a slow link none would be answered. */
+/** The timeout of the first probe read. It doubles after each failure, so that a probe can succeed over a slow link. */
 const PROBE_MS = 500;
 const PROBE_MS_MAX = 4000;
-/** So long the thread of the bucket has to say what it waits for, however short the time is. */
+/** The minimum wait for the bucket's thread to report its readiness, even if `timeoutMs` is shorter. */
 const ANSWER_MS = 1000;
 const FIRST_PAUSE_MS = 2;
 const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
 
 /**
- * Resolves when a quorum of the bucket's members has answered and this node votes, if it has a vote or one is free.
- * Without `timeoutMs` it waits indefinitely. With 0 it checks once, and gives the members half a second to answer.
- * Rejects with `timeout` (which says what the bucket waits for), `aborted`, `stopped`, `no_node` or `invalid_value`.
+ * Waits until a bucket is available: a quorum of its members has answered a read, and this node votes if it is a voter
+ * or is about to become one. Without `timeoutMs` it waits indefinitely. With 0 it checks once, and gives the members
+ * 500 ms to answer.
+ *
+ * Rejects with `timeout` (the message says what the bucket is waiting for), `aborted`, `stopped`, `no_node` or
+ * `invalid_value`.
  *
  * If no cluster service has started on this node yet, it resolves as soon as the bucket's processes run. So a
  * supervisor can start a bucket, wait for it, and then start `Cluster`.
  *
- * A rolling restart waits for `quorate.ready()` instead: another node may still be in a state transfer.
+ * In a rolling restart, wait for `quorate.ready()` instead, because another node may still be in a state transfer.
  *
  * ```ts
  * await waitForBucket('Sessions', { timeoutMs: 10_000 });

@@ -19,17 +19,17 @@ interface Recipient extends FarMember {
   readonly place: number;
 }
 
-/** Of one epoch. */
+/** The outgoing batches of one epoch. */
 export class Batches {
   readonly #self: Self;
   readonly #epoch: number;
   readonly #proposer: number;
-  /** Without the node's own, which is called directly. */
+  /** The remote members. The local acceptor is called directly. */
   readonly #members: readonly Recipient[];
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
-  /** Whom that is for, a bit for each place. */
+  /** The recipients of the current batch, as a bit mask of member indexes. */
   #places = 0;
-  /** How many requests it has, and how many `chosen` beside them. */
+  /** The number of requests in the current batch, not counting `chosen` hints. */
   #count = 0;
   #hints = 0;
 
@@ -51,13 +51,13 @@ export class Batches {
     this.#places = places;
     pushRequest(this.#writer, message);
     if (message.kind === 'chosen' ? ++this.#hints < HINTS_MAX : ++this.#count < REQUESTS_MAX) return;
-    // the others work on it while this node makes the next: else each side would wait while the other one works
+    // A full batch is flushed at once, so that the acceptors work on it while this node builds the next one.
     this.post();
     const { outside } = innerOf(this.#self).scheduler;
     for (const { to } of this.#members) outside.hurry(to[1]);
   }
 
-  /** One message to each. */
+  /** Sends the current batch, as one message per recipient. */
   post(): void {
     if (this.#writer.position === 0) return;
     const bytes = this.#writer.take();
@@ -69,8 +69,8 @@ export class Batches {
   }
 
   /**
-   * Only who was asked has the ticket, and he speaks for his own place. In another epoch he may have another place, or
-   * none.
+   * Whether a batch of replies comes from a member that was asked. Only that member knows its nonce, and it may reply
+   * only under its own index. In another epoch it may have another index, or none.
    */
   isAsked({ ticket, place, epoch }: ReplyBatch): boolean {
     const asked = this.#members.find((member) => member.ticket === ticket);

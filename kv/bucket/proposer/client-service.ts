@@ -1,6 +1,6 @@
 /**
- * The proposer's side of `client.ts`: outcomes for one client go back as one message per turn, and what it cancels is
- * cancelled.
+ * The proposer's side of `client.ts`. It runs and cancels the operations of other threads, and sends each client its
+ * outcomes as one message per event loop turn.
  */
 import { TermWriter } from '../../../runtime/internal.ts';
 import type { Env, Pid, Self } from '../../../runtime/index.ts';
@@ -10,7 +10,7 @@ import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } f
 
 type Engine = Pick<LocalProposer, 'run' | 'cancel'>;
 
-/** What goes to one client. */
+/** The outcomes that wait to be sent to one client. */
 interface Answers {
   readonly client: Pid;
   readonly writer: TermWriter;
@@ -21,7 +21,7 @@ export class ClientService {
   readonly #self: Self;
   readonly #env: Env;
   readonly #outboxes: Map<string, Answers> = new Map();
-  /** Operations that may be cancelled, by client and id; only those, since most are not. */
+  /** The running operations that can be canceled, by client and id. Most operations cannot be. */
   readonly #cancellable: Map<string, Operation> = new Map();
   #isFlushing = false;
 
@@ -37,7 +37,6 @@ export class ClientService {
       const at = isCancellable ? placeOf(client, id) : null;
       const settle: Settle = (settled) => {
         if (at !== null) this.#cancellable.delete(at);
-        // `ended` too, which is sent only by a proposer that lives: it has another part of the keys
         pushOutcome(this.#outboxOf(client).writer, id, settled, request.kind === 'put');
         this.#armFlush();
       };

@@ -1,19 +1,21 @@
-/** What a proposer has done since it started: how many operations ended how, how long they took, and what they cost. */
+/** The metrics of a proposer since its start: the count, attempts and latency of operations, by kind and outcome. */
 import type { Operation } from '../../paxos/operation.ts';
 import type { Settled } from '../requests.ts';
 
-/** Upper bounds of the classes of durations, in milliseconds; what took longer is in a last one. */
+/** The upper bounds of the latency histogram, in milliseconds. One more class counts all longer operations. */
 export const DURATIONS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 1000, 5000];
 
+/** The metrics of the operations with one kind and one outcome. */
 export interface OperationCount {
-  /** `put`, `read` and `change` are asked for; `erase`, `collect` and `settle` are the store's own work. */
+  /** `put`, `read` and `change` come from callers. `erase`, `collect` and `settle` are background work. */
   readonly kind: string;
   readonly outcome: string;
   count: number;
-  /** Attempts with a ballot of their own; more than one each where others were at the same key. */
+  /** The total number of attempts. It exceeds `count` if operations were retried, for example under contention. */
   attempts: number;
+  /** The sum of the latencies in milliseconds. */
   totalMs: number;
-  /** How many took at most so long and longer than the one before (`DURATIONS_MS`). */
+  /** The latency histogram, with the bounds of `DURATIONS_MS`. The counts are not cumulative. */
   readonly durations: number[];
 }
 

@@ -1,4 +1,7 @@
-/** How long an attempt waits for its replies: one that is slow is not lost, and the next would be no quicker. */
+/**
+ * Decides how long an attempt waits for replies before it is retried. With a slow disk or link, a fixed timeout would
+ * abandon every attempt, although its replies are only late and the next attempt would be no faster.
+ */
 import { LARGE_BYTES, valueBytes } from '../../key.ts';
 import { isAnswered } from '../../paxos/attempt.ts';
 import type { RegisterReply } from '../../paxos/messages.ts';
@@ -6,24 +9,28 @@ import { countBits, type Operation } from '../../paxos/operation.ts';
 import { PROPOSER_LIMITS, type Proposer, type ProposerLimits } from '../../paxos/proposer-state.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 
-/** After so long it is lost, whatever else arrives. */
+/** The upper limit for the timeout of an attempt. */
 const ATTEMPT_MS_MAX = 20_000;
 const GIVEN_UP_MAX = 1024;
-/** With each write that was quicker. */
+/** Each fast write shrinks the timeout by this factor. */
 const DECAY = 0.9;
+/** If no write has been measured for this long, the next successful read resets the timeout. */
 const FORGET_MS = 60_000;
 
 /**
- * Limits that follow slow disks and long links. Only replies make them longer, never silence: after a network
- * partition a proposer is as quick to try again as before.
+ * An adaptive timeout for attempts. It triples when a reply arrives for an attempt that has timed out, and decays as
+ * writes get faster. Silence alone never increases it, so a proposer retries promptly after a network partition.
  */
 export class Patience {
   readonly limits: ProposerLimits & { attemptMs: number } = { ...PROPOSER_LIMITS };
-  /** By round, how long those attempts were waited for whose time ran out. */
+  /** The attempts that timed out, by round, each with the timeout that applied to it. */
   readonly #givenUp: Map<number, number> = new Map();
   #measuredMs = 0;
 
-  /** One that was refused has waited for the slowest member, which says nothing of a quorum. */
+  /**
+   * Records an attempt that timed out. A refused attempt is ignored, because it has waited for the slowest member and
+   * not for a quorum.
+   */
   onBackOff({ ballot, sentAtMs, refused }: Operation, nowMs: number): void {
     if (refused !== 0 || nowMs - sentAtMs < this.limits.attemptMs) return;
     this.#measuredMs = nowMs;
@@ -36,6 +43,7 @@ export class Patience {
     this.onHeard(reply.ballot.round);
   }
 
+  /** Increases the timeout if the reply belongs to an attempt that timed out. */
   onHeard(round: number): void {
     const waitedMs = this.#givenUp.size === 0 ? undefined : this.#givenUp.get(round);
     if (waitedMs === undefined) return;
@@ -43,7 +51,7 @@ export class Patience {
     this.#allow(Math.max(this.limits.attemptMs, 3 * waitedMs));
   }
 
-  /** The time of a read says nothing: it waits for no disk. */
+  /** Adapts the timeout to the latency of a successful write. Reads are not measured, because they wait for no disk. */
   onDone({ isExposed, sentAtMs }: Operation, nowMs: number): void {
     const { attemptMs } = this.limits;
     if (attemptMs === PROPOSER_LIMITS.attemptMs) return;
@@ -59,8 +67,9 @@ export class Patience {
 }
 
 /**
- * An attempt that was refused for a higher ballot may still get through with the members that have not answered. Once a
- * quorum has, those get as long again: a silent one would else cost each contended attempt all of `attemptMs`.
+ * Shortens the wait of attempts that a member refused because of a higher ballot. Such an attempt can still succeed
+ * with the members that have not replied. Once a quorum has replied, those members get only as much time again as has
+ * passed. Otherwise one unresponsive member would cost every contended attempt the full `attemptMs`.
  */
 export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs: number): void {
   for (const operation of running.values()) {
@@ -73,8 +82,8 @@ export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs:
 }
 
 /**
- * Replies wait behind each other. To make an attempt again while large ones arrive would put its value on the wire once
- * more, and the line would never get shorter.
+ * Extends the timeouts of running attempts when a large reply arrives, because their own replies may be queued behind
+ * it. A retry would put its value on the wire again, and the queue would never drain.
  */
 function waitBehind({ running, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
   const cell = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell : null;
@@ -87,7 +96,7 @@ function waitBehind({ running, limits }: Proposer, reply: RegisterReply, nowMs: 
   }
 }
 
-/** Until something that runs has to be woken. */
+/** The time until the next timeout or deadline of a running operation, at most `maxMs`. */
 export function quietMs({ running }: Proposer, nowMs: number, mostMs: number): number {
   let dueMs = nowMs + mostMs;
   for (const { wakeAtMs, deadlineMs } of running.values()) dueMs = Math.min(dueMs, wakeAtMs, deadlineMs);

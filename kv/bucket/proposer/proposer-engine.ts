@@ -1,10 +1,15 @@
 /**
- * A proposer at work inside its process: runs any number of operations at a time through the pure steps, with one timer
- * for all of them. What goes to one member in a turn goes in few messages; the acceptor on the same thread is called
- * directly.
+ * Runs the pure proposer of kv/paxos for many concurrent operations, with one timer for all of them. Requests to remote
+ * members are batched, and the local acceptor is called directly.
  *
- * An operation is answered exactly once. When the process ends, operations that are still running are `unknown` if
- * their change was sent, since it may have been accepted, and `ended` if not.
+ * An operation can wait in three queues before its first attempt:
+ *
+ * 1. `ChangeQueue`, while another change of its key is in flight.
+ * 2. `Contenders`, while another operation on its key is retrying after a conflict.
+ * 3. `Admission`, while too many operations or bytes are in flight.
+ *
+ * Invariant: every operation receives exactly one outcome. If the process exits, that outcome is `lost` if the
+ * operation's change was sent and may have been accepted, and `ended` otherwise.
  */
 import type { Self, TimerHandle } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
@@ -36,19 +41,21 @@ import { hurryRefused, Patience, quietMs } from './patience.ts';
 
 const TICK_MS = 2;
 /**
- * ... and while all that runs only waits. Those that wait for their turn are told so much later that it is too late.
+ * The longest interval between ticks, used while no running operation is due. A queued operation may therefore time out
+ * this much after its deadline.
  */
 const QUIET_MS = 20;
-/** The more of them wait, the less often they are looked through; and heartbeats get their turn while they are told. */
+/** The pause between two scans for expired operations, per queued operation. Long queues are scanned less often. */
 const LOOK_MS_EACH = 0.002;
+/** The most queued operations that time out in one tick, so that heartbeats are not delayed. */
 const LATE_AT_ONCE = 4096;
 const EFFECTS_KEPT = 64;
-/** Nothing was done: the successor of this proposer may be asked. */
+/** The outcome of an operation that was canceled or timed out before it started, and so had no effect. */
 const NOT_DONE: Settled = { kind: 'no_quorum' };
 
 type Shared = Needs<'bucket' | 'env' | 'acceptor'>;
 
-/** Sends a request to acceptors that are not nodes. `places` is a bit mask. Their replies are passed to `heard`. */
+/** Sends a request to acceptors that are not nodes. `places` is a bit mask. Their replies are passed to `onReply`. */
 export type SendRequest = (places: number, message: RegisterRequest) => void;
 
 export class ProposerEngine implements LocalProposer {
@@ -58,7 +65,7 @@ export class ProposerEngine implements LocalProposer {
   readonly #self: Self;
   readonly #sendElsewhere: SendRequest | null;
   readonly #effects: ProposerEffect[] = [];
-  /** How many of the effects are carried out; emptying the list each time would allocate it anew each time. */
+  /** The number of effects already applied. The array is emptied only occasionally, because V8 then reallocates it. */
   #carried = 0;
   readonly #changes: ChangeQueue = new ChangeQueue();
   readonly #contenders: Contenders = new Contenders();
@@ -93,7 +100,8 @@ export class ProposerEngine implements LocalProposer {
   run(operation: Operation): void {
     if (this.#isClosed) return this.#settle(operation, ENDED);
     operation.sinceMs = this.#look();
-    // it would overtake the next ballot of that change unnoticed: who began with that could not tell what became of it
+    // A collect would silently supersede the ballot that the key's running change reserves for its successor. A change
+    // that started with that ballot could not determine its own outcome.
     if (operation.kind === 'collect' && this.#changes.has(operation.key)) return this.#settle(operation, GAVE_UP);
     if (operation.kind === 'change' && !this.#changes.enter(operation)) return this.#armTick();
     this.#start(operation);
@@ -131,7 +139,7 @@ export class ProposerEngine implements LocalProposer {
   heard(reply: RegisterReply): void {
     if (this.#isClosed) return;
     this.#patience.onReply(this.core, reply, this.#look());
-    // the own acceptor's reply does not say that the wire is free, unless there is none
+    // A reply from the local acceptor does not show that the network has drained, unless there is no other member.
     if (reply.from !== this.#ownPlace || this.core.config?.size === 1) this.#onLate(reply.ballot.round);
     stepReply(this.core, reply, this.#nowMs, this.#effects);
     this.#pump();
@@ -148,7 +156,8 @@ export class ProposerEngine implements LocalProposer {
     const isAnew = config.cluster !== this.core.config?.cluster;
     if (isAnew || config.epoch !== this.core.config?.epoch) {
       this.#flush();
-      // what may have taken effect before all was lost must not do so again (PROTOCOL.md, 7.9)
+      // This is a new cluster. An operation that may have taken effect in the old one must not be applied a second
+      // time.
       const exposed = isAnew ? [...this.core.running.values()].filter(({ isExposed }) => isExposed) : [];
       for (const operation of exposed) cancelOperation(this.core, operation, this.#effects);
       if (this.#sendElsewhere === null) this.batches = new Batches(this.#shared, this.#self, config, this.core.number);
@@ -184,7 +193,7 @@ export class ProposerEngine implements LocalProposer {
     return this.core.running.size + waiting;
   }
 
-  /** Those that have not begun. */
+  /** The queued operations, which have not started. */
   #waiting(): Operation[] {
     return [...this.#changes.waiting, ...this.#contenders.waiting, ...this.#admission.waiting];
   }
@@ -195,7 +204,7 @@ export class ProposerEngine implements LocalProposer {
     for (const operation of this.#waiting()) this.#settle(operation, ENDED);
     this.#forgetting.close();
     for (const operation of this.core.running.values()) {
-      // one that collects has had its answer
+      // An operation in the `collecting` phase has already received its outcome.
       if (operation.phase !== 'collecting') this.#settle(operation, operation.isExposed ? LOST : ENDED);
     }
   }
@@ -204,12 +213,12 @@ export class ProposerEngine implements LocalProposer {
     if (this.#contenders.enter(operation) && this.#admission.enter(operation, this.#nowMs)) this.#begin(operation);
   }
 
-  /** For one whose turn it is among those on its key. */
+  /** Continues an operation that `Contenders` has released. */
   #resume(operation: Operation): void {
     if (operation.phase === 'waiting') return resume(this.core, operation, this.#nowMs, this.#effects);
-    // it may have gone on by itself, or have its answer among the effects
+    // The operation may have resumed by itself, or its outcome may already be among the pending effects.
     if (operation.phase !== 'new') return;
-    // those who wait for it may have taken all room
+    // A leader bypasses admission control, because the operations that wait for it may occupy all capacity.
     if (this.#admission.enter(operation, this.#nowMs, this.#contenders.leads(operation))) this.#begin(operation);
   }
 
@@ -219,8 +228,8 @@ export class ProposerEngine implements LocalProposer {
   }
 
   /**
-   * With what the node's own acceptor knows: rounds that others used are not tried again, nor those before a restart,
-   * nor an outdated ballot that was promised with the last change.
+   * Starts the first attempt. The local acceptor's state lets it skip ballots that would be refused: rounds that were
+   * used by other proposers or before a restart, and an outdated ballot that was reserved by the previous change.
    */
   #begin(operation: Operation): void {
     const { core } = this;
@@ -233,12 +242,12 @@ export class ProposerEngine implements LocalProposer {
     startOperation(core, operation, this.#nowMs, this.#effects);
   }
 
-  /** Looks at the clock: once for everything that one call from outside leads to. */
+  /** Reads the clock and caches the time for all work that one outside call causes. */
   #look(): number {
     return (this.#nowMs = this.#shared.env.now());
   }
 
-  /** Carries effects out until there are none: replies of the own acceptor make new ones. */
+  /** Applies effects until none is left. Replies from the local acceptor add further effects. */
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
@@ -246,7 +255,7 @@ export class ProposerEngine implements LocalProposer {
     try {
       while (this.#carried < effects.length) this.#carryOut(effects[this.#carried++] as ProposerEffect);
     } catch (error) {
-      // whoever called must not suffer, and this proposer is not to be trusted any more
+      // The proposer's state may be inconsistent, so its process exits. The error is not thrown to the caller.
       if (!this.#self.signal.aborted) this.#self.exit(this.#self.pid, reasonOf(error));
     }
     if (effects.length >= EFFECTS_KEPT) {
@@ -290,7 +299,7 @@ export class ProposerEngine implements LocalProposer {
     operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (Math.max(mostMs, lostMs) - leastMs);
     this.#patience.onBackOff(operation, this.#nowMs);
     this.#overtaken.add(operation);
-    // it may be decided already
+    // The competing put may already be chosen.
     if (this.#overtaken.take(operation.key) !== null) wake(core, operation, this.#nowMs, this.#effects);
   }
 
@@ -314,7 +323,10 @@ export class ProposerEngine implements LocalProposer {
     if (reply !== null) stepReply(this.core, reply, this.#nowMs, this.#effects);
   }
 
-  /** Everybody may know that it is chosen; nobody waits for it, so it waits for company until the next tick. */
+  /**
+   * Sends a hint to all connected members. Nothing waits for a hint, so it joins the next batch or leaves at the next
+   * tick.
+   */
   #hint(message: Chosen | Forget): void {
     if (message.kind === 'purge') return this.#forgetting.add(message);
     this.#tellAll(message);
@@ -346,7 +358,7 @@ export class ProposerEngine implements LocalProposer {
   #armFlush(): void {
     if (this.#flushArmed) return;
     this.#flushArmed = true;
-    // answers that came together lead to puts that leave together
+    // Flushing at the end of the turn batches all requests that one batch of replies causes.
     this.#shared.env.endOfTurn(this.#flush);
   }
 
@@ -366,7 +378,7 @@ export class ProposerEngine implements LocalProposer {
   readonly #onTick = (): void => {
     this.#tick = null;
     if (this.#isClosed) return;
-    // a Map that has grown old keeps all that passes through it from being collected early
+    // A Map in V8's old generation drags every later entry there too, so it is replaced with a copy.
     if (this.core.running.size <= IN_FLIGHT_MAX) this.core.running = new Map(this.core.running);
     hurryRefused(this.core, this.#look());
     stepTime(this.core, this.#nowMs, this.#effects);
@@ -378,7 +390,7 @@ export class ProposerEngine implements LocalProposer {
     this.#flush();
   };
 
-  /** Of those that wait for their turn. */
+  /** Times out the queued operations whose deadline has passed. */
   #cancelLate(): void {
     const waiting = this.#waiting();
     const late = waiting.filter(({ deadlineMs }) => this.#nowMs >= deadlineMs);

@@ -1,6 +1,6 @@
 /**
- * The process `<bucket>.Proposer`: runs operations for callers on this node. A proposer that restarts has a new number,
- * so none of its ballots repeats; what it had running rejects.
+ * The process `<bucket>.Proposer`, which runs the operations of callers on this node. After a restart it has a new
+ * random proposer number, so it never reuses a ballot.
  */
 import { innerOf, nameAtom, type Scheduler } from '../../../runtime/internal.ts';
 import {
@@ -26,21 +26,22 @@ import type { OperationCount } from './operation-counts.ts';
 import { ProposerEngine } from './proposer-engine.ts';
 
 export interface Readiness {
-  /** A quorum of the bucket's members is connected, and this node's member votes, if it has one or gets one. */
+  /** Whether a quorum is connected, and this node votes if it is a voter or is about to become one. */
   readonly isReady: boolean;
+  /** What the bucket is waiting for, as a message. */
   readonly waits: string | null;
   /** False until a cluster service has started on this node. */
   readonly hasCluster: boolean;
-  /** As in `BucketView`. */
+  /** Whether operations wait for a missing quorum instead of failing at once. See `BucketView`. */
   readonly awaitsQuorum: boolean;
 }
 
 /** The metrics of one bucket on this node since its proposer started. */
 export interface ProposerMetrics {
   readonly operations: readonly OperationCount[];
-  /** Of a message to the other members and back, as a moving average. */
+  /** A moving average of the round-trip time to the other members, in milliseconds. */
   readonly roundTripMs: number;
-  /** Entries that this node's member holds, tombstones among them. */
+  /** The number of entries in this node's table, including tombstones. */
   readonly keys: number;
   readonly tombstones: number;
 }

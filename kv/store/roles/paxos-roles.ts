@@ -3,15 +3,19 @@ import { accept, ballotOf, commit, phase1, phase2, prepare, runPaxos, startAccep
 import { runPaxosOn, serveAcceptors } from './servers.ts';
 
 /**
- * Paxos to play with, step by step. It needs no node.
+ * Runs single-decree Paxos step by step, for teaching and experiments. It needs no running node. The algorithm is
+ * described in Lamport's "Paxos Made Simple" (2001).
  *
  * ```ts
  * const acceptors = PaxosRoles.startAcceptors(3);
  * const ballot = PaxosRoles.ballotOf(1, 1);
  * if (PaxosRoles.phase1(acceptors, 'x', ballot).ok && PaxosRoles.phase2(acceptors, 'x', ballot, 'apple').ok)
  *   PaxosRoles.commit(acceptors, 'x', ballot);
- * PaxosRoles.runPaxos(acceptors, 'x', PaxosRoles.ballotOf(2, 2), 'banana'); // it finds the apple
+ * PaxosRoles.runPaxos(acceptors, 'x', PaxosRoles.ballotOf(2, 2), 'banana'); // The chosen value is still 'apple'.
  * ```
+ *
+ * Pass a subset of the acceptors to simulate failures. A phase needs a majority of all acceptors that were started
+ * together.
  */
 export const PaxosRoles: {
   readonly startAcceptors: typeof startAcceptors;

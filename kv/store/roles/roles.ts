@@ -1,10 +1,9 @@
 /**
- * The roles of Paxos one by one, for tests, teaching and tools: acceptors in memory, their handlers, the two phases of
- * a proposer, and both together. They are the very steps that the store runs, without its network and without its fast
- * path.
+ * The individual roles of Paxos: in-memory acceptors, their handlers, and the two phases of a proposer. They use the
+ * store's own acceptor, without its network and its fast path. `servers.ts` serves the acceptors over TCP.
  *
- * `acceptors` are those in reach. A phase needs more than half of all that were started together; what they hold
- * decides, not who calls. Acceptors can be served on ports too (`servers.ts`).
+ * The `acceptors` argument lists the reachable acceptors. A quorum is always a majority of all acceptors that were
+ * started together.
  */
 import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { isLower, isZero, maxBallot, ZERO } from '../../paxos/ballot.ts';
@@ -17,19 +16,24 @@ import { StoreError } from '../../errors.ts';
 
 export type { Acceptor, Accepted, Ballot, Nack, Promised };
 
-/** Fewer than a quorum agreed: `highest` is the highest ballot that one of them has promised, to be raised above. */
+/** The result of a phase that did not reach a quorum. */
 export interface NotEnough {
   readonly ok: false;
+  /** The highest ballot that a refusing acceptor has promised. A retry needs a higher one. */
   readonly highest: Ballot;
 }
 
-/** `found`: the value that has to be proposed, when one may be chosen already. */
+/** The result of phase 1. If `found` is not null, its value may already be chosen and must be proposed in phase 2. */
 export type Phase1Result = { readonly ok: true; readonly found: { readonly value: unknown } | null } | NotEnough;
+/** The result of phase 2. If `ok` is true, the value is chosen. */
 export type Phase2Result = { readonly ok: true } | NotEnough;
 
 /**
- * What one replica knows of an instance: nothing, a value taken from its proposer at once (`fast`) or by ballot, or
- * that it is chosen.
+ * The state of a Paxos instance on one acceptor:
+ *
+ * - `nil`: the acceptor holds no value.
+ * - `accepted`: it has accepted a value. `fast` is true if the value came with a Prepare, on the store's fast path.
+ * - `committed`: it knows that the value is chosen.
  */
 export type InstanceStatus =
   | { readonly kind: 'nil' }
@@ -39,13 +43,13 @@ export type InstanceStatus =
 const ANSWERS: readonly string[] = ['promise', 'accepted', 'nack'];
 
 /**
- * So many acceptors that vote together, with nothing in them.
+ * Creates a group of `count` empty acceptors in memory.
  *
  * ```ts
  * const acceptors = PaxosRoles.startAcceptors(3);
  * ```
  *
- * @throws `invalid_value`
+ * @throws `invalid_value` if `count` is not a positive integer
  */
 export function startAcceptors(count: number): Acceptor[] {
   if (!Number.isInteger(count) || count < 1)
@@ -69,7 +73,8 @@ export function startAcceptors(count: number): Acceptor[] {
 }
 
 /**
- * A proposer's ballot: `round` is compared first. No two proposers may have the same number.
+ * Creates a ballot. Ballots are ordered by `round` and then by `proposer`, a number that must be unique to each
+ * proposer.
  *
  * ```ts
  * const ballot = PaxosRoles.ballotOf(1, 1);
@@ -80,8 +85,8 @@ export function ballotOf(round: number, proposer: number): Ballot {
 }
 
 /**
- * The acceptor's answer to Prepare: it promises to take nothing lower any more, and says what it has accepted; or it
- * refuses.
+ * Sends a Prepare to one acceptor. A `promise` reply reports the accepted value, if any, and commits the acceptor to
+ * refusing lower ballots. A `nack` reply means that the ballot is too low.
  *
  * ```ts
  * const isPromised = PaxosRoles.prepare(acceptors[0], 'x', ballot).kind === 'promise';
@@ -93,7 +98,8 @@ export function prepare(acceptor: Acceptor, key: unknown, ballot: Ballot): Promi
 }
 
 /**
- * The acceptor's answer to Accept: it takes the value over what it had, unless it has promised a higher ballot.
+ * Sends an Accept to one acceptor. It replaces its value and replies `accepted`, or replies `nack` if it has promised a
+ * higher ballot.
  *
  * ```ts
  * const isTaken = PaxosRoles.accept(acceptors[0], 'x', ballot, 'apple').kind === 'accepted';
@@ -106,7 +112,7 @@ export function accept(acceptor: Acceptor, key: unknown, ballot: Ballot, value: 
 }
 
 /**
- * Prepare with all of them.
+ * Runs phase 1: sends a Prepare to each acceptor, and succeeds if a quorum promises.
  *
  * ```ts
  * const mayPropose = PaxosRoles.phase1(acceptors, 'x', ballot).ok;
@@ -119,7 +125,7 @@ export function phase1(acceptors: readonly Acceptor[], key: unknown, ballot: Bal
   );
 }
 
-/** What the answers to a Prepare allow. */
+/** Computes the result of phase 1 from the replies to a Prepare. */
 export function judgePromises(replies: readonly (Promised | Nack)[], seats: number): Phase1Result {
   const promises = replies.filter((reply) => reply.kind === 'promise');
   if (promises.length < quorumSize(seats)) return notEnough(replies);
@@ -128,7 +134,7 @@ export function judgePromises(replies: readonly (Promised | Nack)[], seats: numb
 }
 
 /**
- * Accept with all of them. After it the value is chosen.
+ * Runs phase 2: sends an Accept to each acceptor. The value is chosen if a quorum accepts it.
  *
  * ```ts
  * const isChosen = PaxosRoles.phase2(acceptors, 'x', ballot, 'apple').ok;
@@ -141,22 +147,25 @@ export function phase2(acceptors: readonly Acceptor[], key: unknown, ballot: Bal
   );
 }
 
-/** What the answers to an Accept say. */
+/** Computes the result of phase 2 from the replies to an Accept. */
 export function judgeAccepts(replies: readonly (Accepted | Nack)[], seats: number): Phase2Result {
   const count = replies.filter(({ kind }) => kind === 'accepted').length;
   return count >= quorumSize(seats) ? { ok: true } : notEnough(replies);
 }
 
-/** What a run of Paxos came to; `value` null: nothing is chosen, and nothing was to be. */
+/** The result of a Paxos run. */
 export interface Chosen {
+  /** The chosen value. It is null if the run was a read and no value had been chosen. */
   readonly value: unknown;
+  /** The ballot with which the run succeeded. */
   readonly ballot: Ballot;
 }
 
 /**
- * Both phases, with higher ballots of the same proposer when others have promised higher ones: the value that is
- * chosen, the own one if none was. With null for a value it is a read, which chooses nothing where nothing was. Null
- * when fewer than a quorum are in reach.
+ * Runs both phases, and retries with higher ballots until they succeed. Returns the chosen value, which is `value`
+ * unless phase 1 finds another one. Returns null if `acceptors` is smaller than a quorum.
+ *
+ * Pass null as `value` to read the key without proposing a value.
  *
  * ```ts
  * const chosen = PaxosRoles.runPaxos(acceptors, 'x', ballot, 'apple');
@@ -175,7 +184,7 @@ export function runPaxos(acceptors: readonly Acceptor[], key: unknown, ballot: B
 }
 
 /**
- * Tells them that the value accepted at this ballot is chosen; whoever has another one is not changed by it.
+ * Informs the acceptors that the value accepted at `ballot` is chosen. Acceptors that hold another ballot ignore this.
  *
  * ```ts
  * PaxosRoles.commit(acceptors, 'x', ballot);
@@ -188,7 +197,7 @@ export function commit(acceptors: readonly Acceptor[], key: unknown, ballot: Bal
 }
 
 /**
- * What the acceptor holds for the key: nothing, a value that it has accepted, or one that it knows to be chosen.
+ * Returns the state of a key on one acceptor: `nil`, `accepted` or `committed`.
  *
  * ```ts
  * const { kind } = PaxosRoles.statusOf(acceptors[0], 'x');
@@ -198,7 +207,7 @@ export function statusOf(acceptor: Acceptor, key: unknown): InstanceStatus {
   return entryStatus(acceptor.keys.get(encoded(key)));
 }
 
-/** A key that is erased is an instance without a value. */
+/** Converts an acceptor's entry to a status. A deleted key is `nil`. */
 export function entryStatus(entry: Pick<Entry, 'acceptedAt' | 'fast' | 'cell' | 'chosen'> | undefined): InstanceStatus {
   const cell: Cell = entry?.cell ?? EMPTY;
   if (entry === undefined || isZero(entry.acceptedAt) || !cell.live) return { kind: 'nil' };
@@ -216,7 +225,7 @@ function ask(acceptor: Acceptor, request: RegisterRequest): unknown {
   throw refused('the acceptor did not answer: its ballot must be of ballotOf');
 }
 
-/** How many acceptors were started together. */
+/** The number of acceptors that were started together. */
 export function seatsOf([first]: readonly Acceptor[]): number {
   return first?.config?.size ?? Infinity;
 }

@@ -1,6 +1,6 @@
 /**
- * Acceptors as servers on ports, for those who want to see Paxos run between programs: the requests of `roles.ts` as
- * length-prefixed terms over TCP. A server that does not answer counts as one that is down.
+ * Serves acceptors over TCP, so that Paxos can run between OS processes. The requests of `roles.ts` are sent as
+ * length-prefixed terms. A server that does not answer counts as down.
  */
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { decodeTerm, encodeTerm, FrameParser } from '../../../runtime/internal.ts';
@@ -13,18 +13,19 @@ import type { Acceptor, Chosen } from './roles.ts';
 const FRAMING = { lengthBytes: 4, frameBytesMax: 2 * VALUE_BYTES_MAX } as const;
 const ANSWER_MS = 2000;
 
+/** An acceptor that listens on a TCP port. */
 export interface ServedAcceptor {
   readonly host: string;
   readonly port: number;
   readonly acceptor: Acceptor;
-  /** Resolves when the port is free and every connection has ended. */
+  /** Stops the server and closes its connections. Resolves when the port is free. */
   close(): Promise<void>;
 }
 
-/** Where an acceptor is served. */
+/** The address of an acceptor that `serveAcceptors` has started. */
 export interface AcceptorAddress {
   readonly port: number;
-  /** Default 127.0.0.1. */
+  /** Default: `127.0.0.1`. */
   readonly host?: string;
 }
 
@@ -41,15 +42,17 @@ interface Answer {
 }
 
 /**
- * Serves as many acceptors that vote together, each on a port of its own. For learning and for tests: the ports are on
- * loopback and ask for no cookie, so every user of the machine can vote there, and store as much as he likes.
+ * Creates a group of `count` acceptors and serves each on its own loopback port. `ports` defaults to free ports.
  *
  * ```ts
  * const servers = await PaxosRoles.serveAcceptors(3);
  * await PaxosRoles.runPaxosOn(servers, 'key', PaxosRoles.ballotOf(1, 1), 'x'); // { value: 'x', ballot }
  * ```
  *
- * `ports` are free ones by default. Rejects with what Node says of a port that cannot be had; then none is served.
+ * Use this only for learning and tests. There is no authentication, so any user of the machine can vote and store
+ * unlimited data.
+ *
+ * If a port cannot be opened, all servers are closed and the call rejects with Node's error, such as `EADDRINUSE`.
  */
 export async function serveAcceptors(count: number, ports: readonly number[] = []): Promise<ServedAcceptor[]> {
   const acceptors = startAcceptors(count);
@@ -88,8 +91,8 @@ function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
 }
 
 /**
- * `runPaxos` with acceptors that are served: resolves to the value that is chosen, null when fewer than a quorum
- * answer.
+ * Like `runPaxos`, for acceptors that are served over TCP. Resolves to the chosen value and its ballot, or to null if
+ * fewer than a quorum answer. An acceptor that is silent for 2 s counts as down.
  *
  * ```ts
  * const chosen = await PaxosRoles.runPaxosOn(await PaxosRoles.serveAcceptors(3), 'x', ballot, 'apple');
@@ -117,7 +120,7 @@ export async function runPaxosOn(
   }
 }
 
-/** The replies of those that answer; null when they are no quorum. */
+/** Sends a request to all servers. Resolves to their replies, or to null if fewer than a quorum answer. */
 async function askAll<T extends Promised | Accepted>(
   servers: readonly AcceptorAddress[],
   ask: Ask,
@@ -127,7 +130,7 @@ async function askAll<T extends Promised | Accepted>(
   return answers.length < quorumSize(seats) ? null : { seats, replies: answers.map(({ reply }) => reply as T | Nack) };
 }
 
-/** Null when there is no answer. */
+/** Resolves to null if the server does not answer. */
 function askOne({ host = '127.0.0.1', port }: AcceptorAddress, ask: Ask): Promise<Answer | null> {
   return new Promise((resolve) => {
     const socket = connect(port, host);
@@ -142,7 +145,7 @@ function askOne({ host = '127.0.0.1', port }: AcceptorAddress, ask: Ask): Promis
   });
 }
 
-/** What is no frame, or no question, ends the connection. */
+/** Passes each frame to `take`. A malformed frame, or an error in `take`, closes the connection. */
 function takeFrames(socket: Socket, take: (frame: Uint8Array) => void): void {
   const parser = new FrameParser(FRAMING);
   socket.on('data', (chunk) => {

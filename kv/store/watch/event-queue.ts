@@ -1,6 +1,6 @@
 /**
- * Events between the process that watches and the loop that takes them: bounded, since the process waits while it is
- * full.
+ * A bounded queue between a watcher process and the `for await` loop that reads its events. The watcher waits while the
+ * queue is full.
  */
 import { UNTAKEN_BYTES_MAX } from '../../bucket/learner/learner.ts';
 
@@ -26,7 +26,10 @@ export class EventQueue<T> {
     return this.#events.length >= this.#eventsMax || this.#bytes >= UNTAKEN_BYTES_MAX;
   }
 
-  /** Resolves when there is space for another one; of several in a row only the last does. */
+  /**
+   * Adds an event. If the queue is now full, it returns a promise that resolves when there is space again. Of several
+   * such promises only the last one resolves.
+   */
   push(event: T, bytes = 0): Promise<void> | undefined {
     if (this.isEnded) return undefined;
     const taker = this.#takers.shift();
@@ -55,7 +58,7 @@ export class EventQueue<T> {
     return new Promise((resolve, reject) => this.#takers.push({ resolve, reject }));
   }
 
-  /** No more events; those that wait are dropped, unless it ends by an error: that comes after them. */
+  /** Ends the queue. Without an error, buffered events are discarded. With an error, the reader receives them first. */
   end(error: Error | null = null): void {
     if (this.isEnded) return;
     this.isEnded = true;

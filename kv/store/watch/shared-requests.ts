@@ -13,7 +13,7 @@ type Waiting = Set<(answer: Answer) => void>;
 
 const inFlight: WeakMap<object, Map<string, Waiting>> = new WeakMap();
 
-/** Rejects with `aborted` or with the error of its own `ask`, but never with the error of another caller. */
+/** Rejects with `aborted` or with the error of its own `request`, but never with the error of another caller. */
 export async function shareRequest<T>(
   thread: object,
   question: string,

@@ -1,9 +1,9 @@
 /**
- * What a watcher knows of each key, and what it tells of a cell that it hears of: pure. A cell may come from a feed or
- * from a read, late, twice, and in any order between the two.
+ * Tracks what a watch has reported for each key, and decides which events a new cell causes. This module is pure. Cells
+ * come from the feed and from reads, so they may arrive late, twice or out of order.
  *
- * The newest change in a cell says how new the cell is, and the change before it whether something is missing between
- * what was told last and now.
+ * The newest change in a cell's history orders the cell. The change before it shows whether the watch has missed
+ * anything since its last event.
  */
 import { KeyMap } from '../../key-map.ts';
 import { isLower, isZero, sameBallot, ZERO } from '../../paxos/ballot.ts';
@@ -17,14 +17,14 @@ export type Told =
   | { readonly kind: 'gap'; readonly reason: GapReason };
 
 interface Track {
-  /** The newest change that was told; ZERO: nothing was there. */
+  /** The newest change that was processed, or ZERO if the key was absent. */
   last: Ballot;
   isLive: boolean;
-  /** A gap was told since: what is found next follows on it. */
+  /** A gap was reported, so the next cell needs no further gap. */
   isOpen: boolean;
-  /** A read has found it forgotten since, while changes of it may have been on their way. */
+  /** A read has found the key purged, while the feed may still deliver its older changes. */
   isReadAhead?: boolean;
-  /** The change that was fed last. */
+  /** The last change that the feed delivered. */
   fed?: Ballot;
 }
 
@@ -32,24 +32,24 @@ const UNTRACKED: Track = { last: ZERO, isLive: false, isOpen: false };
 const ERASED: Told = { kind: 'erased' };
 
 /**
- * So many tracks of forgotten keys are kept for a reader that is behind. Beyond them an old value of such a key may
- * follow its `erased`.
+ * The most states of purged keys that are kept for a reader that is behind. Beyond this limit, an old value of such a
+ * key may be reported after its `erased` event.
  */
 const LEFT_OVER_MAX = 100_000;
 
-/** The tombstone of a key of which nothing was told. */
+/** A tombstone that a listing showed for a key that the watch has never reported. */
 interface Untold {
   readonly newest: Ballot;
-  /** It is from before the watch, or from before a gap. */
+  /** True if the tombstone may predate the watch or a reported gap, so that it needs no gap of its own. */
   readonly isExcused: boolean;
 }
 
 export class Tracks {
   readonly #tracks: Map<Key, Track> = new KeyMap();
-  /** Those of the last listing. */
+  /** The unreported tombstones of the last listing. */
   #untold: Map<Key, Untold> = new KeyMap();
 
-  /** A first look at a key: what is there is told, and nothing is missing. */
+  /** Handles the initial read of a key. It reports the current value, without a gap. */
   first(key: Key, cell: Cell | null): Told[] {
     const track = this.#tracks.get(key);
     if (track !== undefined) return this.take(key, cell);
@@ -58,6 +58,9 @@ export class Tracks {
     return isLive ? [{ kind: 'value', cell }] : [];
   }
 
+  /**
+   * Handles a cell from the feed, or null if the key was purged. A cell that is not newer than the last one is ignored.
+   */
   take(key: Key, cell: Cell | null): Told[] {
     const track = this.#trackOf(key);
     if (cell === null) return this.#takeNothing(track);
@@ -80,7 +83,10 @@ export class Tracks {
     return told;
   }
 
-  /** As `take`, of a read, which is never late: when that is older than what was told, the bucket has begun anew. */
+  /**
+   * Like `take`, for the result of a read. A read is never stale, so a cell that is older than the last reported one
+   * means that the bucket has restarted empty.
+   */
   read(key: Key, cell: Cell | null): Told[] {
     const track = this.#trackOf(key);
     track.isReadAhead = cell === null;
@@ -91,19 +97,22 @@ export class Tracks {
     return [...told, ...this.take(key, cell)];
   }
 
-  /** A gap was told: of all keys, what is found next follows on it. */
+  /** Records that a gap was reported for all keys. */
   open(): void {
     for (const track of this.#tracks.values()) track.isOpen = true;
   }
 
-  /** All were looked at since, also those that had nothing new: what is missed from now on is another gap. */
+  /** Records that all keys were polled after a gap. Any change that is missed from now on is a new gap. */
   close(): void {
     for (const track of this.#tracks.values()) track.isOpen = false;
   }
 
   /**
-   * The keys at which a listing of all shows something new. `isCalm`: it follows neither on the start nor on a gap, and
-   * all that was fed has been taken. What came and went is news the second time: it may have been fed meanwhile.
+   * Returns the keys for which a complete listing differs from what was reported. `isPeriodic` means that the listing
+   * follows neither the start of the watch nor a gap, and that the feed has been consumed.
+   *
+   * A key that was created and deleted unnoticed is returned only if a second listing shows it too, because the feed
+   * may deliver its changes in between.
    */
   news(cells: ReadonlyMap<Key, Cell>, isCalm: boolean): Key[] {
     const keys: Key[] = [];
@@ -127,13 +136,16 @@ export class Tracks {
     return keys;
   }
 
-  /** Would changes go untold if this came next? */
+  /** Whether reporting this cell next would skip changes. */
   skips(key: Key, cell: Cell | null): boolean {
     const track = this.#tracks.get(key) ?? UNTRACKED;
     return cell === null ? track.isLive : isLower(track.last, newestChange(cell)) && isMissing(track, cell);
   }
 
-  /** Where any key may come and go, what is forgotten needs no track: unless what a read has told is yet to be fed. */
+  /**
+   * Drops the state of a purged key, so that a prefix watch does not grow without bound. The state is kept while the
+   * feed has yet to deliver changes that a read has already reported.
+   */
   tidyAfterFed(key: Key, cell: Cell | null): void {
     const track = this.#trackOf(key);
     if (cell !== null) track.fed = newestChange(cell);
@@ -148,7 +160,7 @@ export class Tracks {
     return fresh;
   }
 
-  /** The key is forgotten: whoever was told of its end knows all. */
+  /** Handles a purged key. It causes no event if its deletion was already reported. */
   #takeNothing(track: Track): Told[] {
     const told: Told[] = [];
     if (track.isLive && !track.isOpen) told.push({ kind: 'gap', reason: 'forgotten' });
@@ -159,16 +171,16 @@ export class Tracks {
   }
 }
 
-/** Of a life whose end was told. */
+/** Whether the cell belongs to an incarnation of the key whose deletion was already reported. */
 function isOfEndedLife(track: Track, cell: Cell): boolean {
   return cell.live && !track.isLive && !isLower(track.last, cell.created);
 }
 
-/** Was anything made between what was told last and this cell? */
+/** Whether there was a change between the last reported one and this cell. */
 function isMissing(track: Track, cell: Cell): boolean {
   const before = historyOf(cell)[1];
   if (before !== undefined) return !sameBallot(before, track.last);
-  // The first change of a life, with no history: nothing was there, or it had been erased and forgotten.
-  // Only a fence begins with a tombstone.
+  // The cell has no predecessor, so the key was absent or purged before it. A watch that still has the key as live has
+  // missed the deletion. A tombstone without a predecessor implies a missed value, unless a fence created it.
   return track.isLive || !isZero(cell.historyCut) || (!cell.live && cell.guard === undefined);
 }

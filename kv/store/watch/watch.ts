@@ -1,4 +1,11 @@
-/** Watching keys: what is chosen for them, as it happens. */
+/**
+ * `watch`: an async iterator over the changes of a key or a prefix. Each iterator starts a watcher process
+ * (watcher.ts).
+ *
+ * Invariants:
+ * - Only chosen values are reported, in order for each key.
+ * - If the watch detects that it has skipped a change, it reports a `gap` first.
+ */
 import {
   currentSelf,
   hasStopped,
@@ -41,7 +48,7 @@ export function watch<T = unknown>(
   what: unknown,
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>, undefined> {
-  // at once: who gives a callback never asks for a first event
+  // This error is thrown immediately, because a caller that passes a callback never calls `next()`.
   if (typeof options === 'function')
     throw new StoreError(
       'invalid_value',
@@ -55,7 +62,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
   readonly #selector: Checked<Selector>;
   readonly #options: WatchOptions;
   readonly #caller: Self | undefined = currentSelf();
-  /** That of the call: the first `next` may come from anywhere. */
+  /** The scheduler of the `watch` call. The first `next()` may be called in another context. */
   readonly #at = runningScheduler();
   #queue: EventQueue<WatchEvent> | null = null;
   #process: Self | null = null;
@@ -137,7 +144,7 @@ function readSelector(what: unknown): Checked<Selector> {
   return key.ok ? { ok: true, value: { kind: 'key', key: key.value } } : key;
 }
 
-/** A plain object with that field and no other. */
+/** Whether the value is a plain object whose only property is `field`. */
 function isOnly(what: unknown, field: string): what is Readonly<Record<string, unknown>> {
   if (typeof what !== 'object' || what === null || Object.getPrototypeOf(what) !== Object.prototype) return false;
   const fields = Object.keys(what);

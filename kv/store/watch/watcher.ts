@@ -1,10 +1,9 @@
 /**
- * The process behind one watch: it is fed by the learner of this node, or of a member when this node's acceptor does
- * not vote, and looks itself at what is there: at first, after every gap, and slowly all the time, since a hint that
- * something was chosen may be lost.
+ * The process behind one watch. It receives a feed of changes from a learner: the one on this node, or that of another
+ * member if this node does not vote. It also polls the current values at the start, after every gap and periodically,
+ * because the hint that a value was chosen may be lost.
  *
- * Order matters: first it is fed, then it looks, so that nothing falls between the two. Where it hears the same twice
- * its tracks tell.
+ * The watcher subscribes before it polls, so that no change falls between the two. `KeyTracker` removes the duplicates.
  */
 import { refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { hasCode, type Self } from '../../../runtime/index.ts';
@@ -28,32 +27,34 @@ import { awaitSlice } from '../../common/time-slicing.ts';
 import { shareRequest } from './shared-requests.ts';
 import { Tracks, type Told } from './tracks.ts';
 
-/** How late a change is told whose hint was lost, at most, while there is a quorum. */
+/** The average interval between polls. It determines how late a change is reported if its hint was lost. */
 const LOOK_MS = 5000;
-/** Without a member to be fed by. */
+/** The interval between polls while no voting member feeds the watch. */
 const LOOK_ALONE_MS = 500;
-/** Looking at all keys with a prefix may take its time, but not the machine's. */
+/** The interval is at least this multiple of a poll's duration, which limits the load from polling a large prefix. */
 const LOOK_PAUSES = 20;
 const LOOK_GROWS_MS = 10;
-/** How long the feed has to bring what a look has seen before it. */
+/** How long the feed may take to deliver the changes that a poll has overtaken, before they are reported as a gap. */
 const OVERTAKEN_MS = 250;
-/** So many looks in a row are left out for a feed that has more to bring. */
+/** The most consecutive polls that are skipped because the feed has undelivered entries. */
 const PUT_OFF_MAX = 3;
 const TOGETHER_MS = 1000;
 const AGAIN_MS = 20;
 const READS_AT_ONCE = 8;
 
+/** An event of `kv.watch`. */
 export type WatchEvent<T = unknown> =
-  /** The key has this value. `token` grows with every change of the key, also after it was gone. */
+  /** The key has this value. `token` is its version, which increases with every write, also after a deletion. */
   | { readonly kind: 'value'; readonly key: unknown; readonly value: T; readonly token: number }
-  /** A lifetime of the key ended, or it was deleted. */
+  /** The key was deleted, or one of its lifetimes ended. */
   | { readonly kind: 'erased'; readonly key: unknown }
   /**
-   * Something may have been missed, of this key, or of any (without `key`). What is there now and was not told follows.
+   * Changes of `key` may have been missed, or changes of any watched key if `key` is absent. Events for the current
+   * state follow, where it differs from what was reported.
    */
   | { readonly kind: 'gap'; readonly reason: GapReason; readonly key?: unknown };
 
-/** Of a look: the watch begins, something was missed, or it is just time for one. */
+/** The reason for a poll: the start of the watch, a gap, or the periodic timer. */
 type Why = 'first' | 'gap' | 'calm';
 
 const asCell = plain((outcome) => (outcome.kind === 'ok' ? outcome.cell : null));
@@ -66,13 +67,16 @@ export class Watcher {
   readonly #plan: WatchPlan;
   readonly #queue: EventQueue<WatchEvent>;
   readonly #tracks: Tracks = new Tracks();
-  /** Keys at which a look has overtaken the feed, which has said nothing of them since. */
+  /** The keys for which a poll found changes that the feed has not delivered yet. */
   readonly #overtaken: Map<Key, true> = new KeyMap();
   readonly #subscription: Subscription;
   #lookMs = LOOK_MS;
-  /** What a look is reckoned to take. */
+  /** The estimated duration of a poll. */
   #tookMs = 0;
-  /** The change that was told last, if its value is too large to be read only to see that it is the same. */
+  /**
+   * The last reported change if its value is large, and otherwise null. A poll then compares ballots before it reads
+   * the value.
+   */
   #large: Ballot | null = null;
 
   constructor(at: Scheduler, self: Self, plan: WatchPlan, queue: EventQueue<WatchEvent>) {
@@ -83,7 +87,9 @@ export class Watcher {
     this.#subscription = new Subscription(at, self, plan);
   }
 
-  /** Resolves when the bucket was stopped on this node. Rejects with `no_bucket` when it does not run here. */
+  /**
+   * Resolves when the bucket stops on this node. Rejects with `no_bucket` if the bucket is not running at the start.
+   */
   async run(): Promise<void> {
     await this.#subscribe();
     try {
@@ -98,7 +104,7 @@ export class Watcher {
     }
   }
 
-  /** Takes what is fed, and looks now and then, until the feeder is lost. */
+  /** Consumes the feed and polls periodically, until the learner is lost. */
   async #follow(): Promise<void> {
     const { env } = this.#at;
     let lookAtMs = this.#nextLookMs();
@@ -129,7 +135,10 @@ export class Watcher {
     return isUnchanged(this.#at, bucket, selector.key, this.#large);
   }
 
-  /** Watches of prefixes look at the same moments: members go through their table once for all who ask together. */
+  /**
+   * The time of the next poll. Prefix watches poll on whole seconds, so that a member scans its table once for all of
+   * them.
+   */
   #nextLookMs(): number {
     const atMs = this.#at.env.now() + this.#lookMs;
     return this.#plan.selector.kind === 'key' || this.#subscription.isAlone ? atMs : atMs - (atMs % TOGETHER_MS);
@@ -156,7 +165,7 @@ export class Watcher {
   }
 
   #hear(key: Key, cell: Cell | null): Promise<void> | undefined {
-    // what was forgotten may be a life before the one that a read has found
+    // The purge may concern an older incarnation than the one that a read has reported, so the key is read again.
     if (cell === null && this.#tracks.skips(key, null)) return this.#lookAt([key], 'gap');
     this.#overtaken.delete(key);
     const told = this.#tracks.take(key, cell);
@@ -173,7 +182,7 @@ export class Watcher {
     this.#tracks.close();
   }
 
-  /** Gives something to wait for when the reader's queue is full. */
+  /** Queues events for the reader. Returns a promise to wait for if the queue is full. */
   #tell(key: Key, told: readonly Told[]): Promise<void> | undefined {
     let space: Promise<void> | undefined;
     for (const one of told) {
@@ -184,7 +193,7 @@ export class Watcher {
     return space;
   }
 
-  /** Tells what is there and was not told. */
+  /** Reads the current state and reports whatever differs from the events so far. */
   async #look(why: Why): Promise<void> {
     const { selector } = this.#plan;
     const { env } = this.#at;
@@ -194,7 +203,7 @@ export class Watcher {
       why,
     );
     const least = this.#subscription.isAlone ? LOOK_ALONE_MS : LOOK_MS;
-    // looks that were long all of a sudden have waited, for a quorum or for the reader
+    // The estimate grows gradually, because a poll that is suddenly slow has waited for a quorum or for the reader.
     this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
     this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
   }
@@ -227,11 +236,11 @@ export class Watcher {
     return shareRequest(this.#at, `${what} ${bucket.length} ${bucket}${of}`, this.#self.signal, ask);
   }
 
-  /** The keys of the prefix at which something is to be seen. */
+  /** Lists the prefix, and returns the keys that need to be read. It retries until there is a quorum. */
   async #news(prefix: Key, isCalm: boolean): Promise<Key[]> {
     const { bucket, selector } = this.#plan;
     for (;;) {
-      // a line before that for each part, so that other listings have only so many watches before them
+      // Watches pass their own queue before the queue for pages, so that they cannot crowd out other listings.
       const cells = await this.#together('keys', prefix, () =>
         limitListings(this.#at, `watches of ${bucket}`, () =>
           collectCells(this.#at, bucket, selector, { signal: this.#self.signal, stallsMsMax: Infinity }),
@@ -245,7 +254,7 @@ export class Watcher {
     }
   }
 
-  /** Throws `aborted` when the watch has ended: what it asks through helpers would go on without it. */
+  /** Throws `aborted` once the watch has ended. A retry loop that uses helper processes would otherwise run forever. */
   async #pause(ms: number): Promise<void> {
     const { signal } = this.#self;
     if (!signal.aborted) await pause(this.#at.env, ms, signal);
@@ -262,7 +271,7 @@ function eventOf(key: unknown, told: Told): WatchEvent {
   return { kind: 'value', key, value: decodeValue(told.cell.value), token: versionOf(told.cell) };
 }
 
-/** What ends a watch, as its reader gets it. */
+/** Converts the error that ended a watcher to the error for its reader. Returns null for a normal end. */
 export function endOfWatch(error: unknown): Error | null {
   if (error instanceof StoreError && error.code === 'aborted') return null;
   return error instanceof Error ? error : new StoreError('unknown', 'not-applied', String(error));
