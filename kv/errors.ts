@@ -83,23 +83,23 @@ export class StateError extends QuorateError {
 }
 
 export function aborted(outcome: 'unknown' | 'not-applied'): StoreError {
-  const text = outcome === 'unknown' ? 'it may have taken effect' : 'nothing was done';
+  const text = outcome === 'unknown' ? 'it may have taken effect' : 'it had no effect';
   return new StoreError('aborted', outcome, `the operation was aborted; ${text}`);
 }
 
 export function noBucket(bucket: string): StoreError {
   const remedy =
     bucket === 'Paxtor'
-      ? 'locks, singletons and schedules need a node of startQuorate, without locks: false'
-      : `name it in buckets of startQuorate, or start it with Bucket.startLink({ bucket: '${bucket}' })`;
-  const message = `this node stops, or does not run bucket ${bucket}; unless it stops: ${remedy}`;
+      ? 'Locks, singletons and schedules need a node that was started by startQuorate without locks: false.'
+      : `Add it to the buckets option of startQuorate, or start it with Bucket.startLink({ bucket: '${bucket}' }).`;
+  const message = `This node does not run bucket ${bucket}, or is shutting down. ${remedy}`;
   return new StoreError('no_bucket', 'not-applied', message);
 }
 
 /** The error for an operation whose bucket or node stopped while it was in flight. */
 export function stopped(bucket: string, outcome: 'unknown' | 'not-applied'): StoreError {
-  const text = outcome === 'unknown' ? 'it may have taken effect' : 'nothing was done';
-  return new StoreError('stopped', outcome, `bucket ${bucket} was stopped while the operation was under way; ${text}`);
+  const text = outcome === 'unknown' ? 'it may have taken effect' : 'it had no effect';
+  return new StoreError('stopped', outcome, `bucket ${bucket} stopped while the operation was in flight; ${text}`);
 }
 
 export function noQuorum(bucket: string): StoreError {
@@ -110,16 +110,16 @@ export function noQuorum(bucket: string): StoreError {
 }
 
 export function unknownOutcome(bucket: string): StoreError {
-  const why = 'its answer did not come in time, or others changed the key too often meanwhile';
-  const message = `bucket ${bucket}: the operation may have taken effect or not: ${why}`;
+  const why = 'its reply did not arrive in time, or other writers changed the key too often meanwhile';
+  const message = `bucket ${bucket}: the operation may or may not have taken effect: ${why}. Read the key before you retry.`;
   return new StoreError('unknown', 'unknown', message);
 }
 
 /** The error for changing a write-once key or, with `isRegister`, for a put on a key that is a register. */
 export function writeOnce(isRegister: boolean): StoreError {
   const message = isRegister
-    ? 'the key is a register, whose value changes: put another key, or write this one with kv.set'
-    : 'the key was made by PaxosKV.put, and such a value never changes: use another key for a register';
+    ? 'PaxosKV.put cannot write this key because it holds a mutable value; use kv.set or another key'
+    : 'the key is write-once because PaxosKV.put created it; use another key for a value that changes';
   return new StoreError('write_once', 'not-applied', message);
 }
 

@@ -83,7 +83,7 @@ function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
   try {
     return check();
   } catch (error) {
-    if (error === TOO_LARGE) return tooLarge(root, 'far too many');
+    if (error === TOO_LARGE) return tooLarge(root, `more than ${VALUE_BYTES_MAX}`);
     if (!hasCode(error, 'not_sendable')) return invalid(root, `the ${root} cannot be read: ${stringOf(error)}`);
     const { path, message } = error as NotSendableError;
     const here = path.replace(/^(term|key|value|message)/, root);
@@ -92,7 +92,10 @@ function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
 }
 
 function tooLarge(root: string, bytes: number | string): Checked<never> {
-  return invalid(root, `the ${root} has ${bytes} bytes when encoded, at most ${VALUE_BYTES_MAX} are stored`);
+  return invalid(
+    root,
+    `the ${root} is too large: it has ${bytes} bytes when encoded, and the limit is ${VALUE_BYTES_MAX}`,
+  );
 }
 
 /** A term up to this size cannot exceed the decoder's limits, so it needs no trial decoding. */
@@ -112,7 +115,7 @@ function storable(
     if (hasTooManyPatterns(encoded))
       return invalid(
         root,
-        `the ${root} has regular expressions that count for over 4,096 characters: store their sources as strings`,
+        `the ${root} exceeds the limit of 4,096 characters for regular expressions; store their sources as strings`,
       );
   }
   return { ok: true, value: encoded };

@@ -86,9 +86,8 @@ function bucketTree(shared: BucketContext, isExternal: boolean): SupervisorInit 
 export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions {
   const bucket = isAtom(options.bucket) ? options.bucket.name : options.bucket;
   if (typeof bucket !== 'string' || bucket === '')
-    throw new BadArgumentError('a bucket needs a name: { bucket: "Name" }');
-  if (bucket.startsWith('$'))
-    throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are the cluster's own`);
+    throw new BadArgumentError('bucket must be a non-empty string or an atom, as in { bucket: "Name" }');
+  if (bucket.startsWith('$')) throw new BadArgumentError(`bucket ${bucket}: names that begin with $ are reserved`);
   const { env: _env, sweepTimes: _times, ...named } = options;
   assertKnown(named, { bucket: true, name: true, ephemeral: true }, `bucket ${bucket}`);
   nameAtom(acceptorName(bucket)); // throws if the name is too long for an atom

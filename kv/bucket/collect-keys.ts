@@ -131,7 +131,7 @@ async function despiteStalls<T>(
       throw new StoreError(
         'timeout',
         'not-applied',
-        `no list of bucket ${bucket} in time: a thread of this node stands still, see health()`,
+        `listing bucket ${bucket} timed out because a thread of this node is unresponsive; see health()`,
       );
   }
   return null;
@@ -246,7 +246,11 @@ function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () =>
   try {
     return read();
   } catch (error) {
-    tellTrouble(at, 'bucket_error', `bucket ${bucket}: the keys of ${member} are left out: ${messageOf(error)}`);
+    tellTrouble(
+      at,
+      'bucket_error',
+      `bucket ${bucket}: ignored a malformed key listing from ${member}: ${messageOf(error)}`,
+    );
     return unlessUnreadable(error);
   }
 }

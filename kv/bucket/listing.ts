@@ -168,11 +168,11 @@ export function headOf({ live, once, created, history, historyCut, guard }: Cell
  */
 export function readPart(bytes: unknown, from = 0, selector: Selector | null = null): KeysPart {
   const part = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
-  if (part.next <= from) throw malformed('a list of keys that does not get on');
+  if (part.next <= from) throw malformed('the key listing cursor did not advance');
   const selects = selector === null ? null : selectsOf(selector);
   for (const entry of part.entries) {
     assertEntry(entry);
-    if (selects?.(entry[0]) === false) throw malformed('a key that was not asked for');
+    if (selects?.(entry[0]) === false) throw malformed('a key listing contains a key that was not requested');
   }
   return part;
 }

@@ -208,7 +208,7 @@ export function readRuns(
     const id = readCount(reader);
     const kind = KINDS[reader.u8()];
     const bits = reader.u8();
-    if (kind === undefined) throw malformed('an operation');
+    if (kind === undefined) throw malformed('unknown operation kind');
     take(id, readRun(reader, kind, bits), (bits & CANCELLABLE) !== 0);
   }
 }
@@ -226,7 +226,7 @@ function readRun(reader: FieldReader, kind: OperationRequest['kind'], bits: numb
   }
   if (kind === 'touch') return { kind, key, lifetime, guard, timeoutMs };
   if (kind === 'fence') {
-    if (guard === null) throw malformed('a fence without a guard');
+    if (guard === null) throw malformed('a fence without a token');
     return { kind, key, guard, timeoutMs };
   }
   if (value === null) throw malformed('a put without a value');
@@ -277,7 +277,7 @@ export function readOutcomes(bytes: Uint8Array, take: (id: number, outcome: Sett
   while (!reader.isAtEnd) {
     const id = readCount(reader);
     const kind = OUTCOME_KINDS[reader.u8()];
-    if (kind === undefined) throw malformed('an outcome');
+    if (kind === undefined) throw malformed('unknown outcome kind');
     if (kind === 'ok') {
       const result = reader.term();
       take(id, { kind, result, cell: readFlag(reader) ? readCell(reader) : null });

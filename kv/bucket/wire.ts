@@ -133,7 +133,7 @@ export function readRequestTerm(term: unknown): RequestBatch | null {
   const [, , from, seal, ticket, epoch, proposer, bytes] = term;
   const isHead =
     term.length === 8 && isPid(from) && isCount(seal) && isCount(ticket) && isCount(epoch) && isCount(proposer);
-  if (!isHead || !(bytes instanceof Uint8Array)) throw malformed('the head of a batch of requests');
+  if (!isHead || !(bytes instanceof Uint8Array)) throw malformed('invalid header in a batch of requests');
   return { from, seal, ticket, epoch, proposer, bytes };
 }
 
@@ -152,7 +152,7 @@ export function readReplyTerm(term: unknown): ReplyBatch | null {
     clock > ROUND_MAX ||
     !(bytes instanceof Uint8Array)
   )
-    throw malformed('the head of a batch of replies');
+    throw malformed('invalid header in a batch of replies');
   return { ticket, place, epoch, clock, bytes };
 }
 
@@ -225,7 +225,7 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case ACCEPT: {
       const above = readCount(reader);
       const next = above === 0 ? null : { epoch, round: ballot.round + above, proposer };
-      if (next !== null && next.round > ROUND_MAX) throw malformed('the next ballot of an Accept');
+      if (next !== null && next.round > ROUND_MAX) throw malformed('the next ballot of an Accept is out of range');
       return { kind: 'accept', epoch, key, ballot, cell: readCell(reader), next };
     }
     case READ:
@@ -235,13 +235,13 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case FORGET:
       return { kind: 'purge', epoch, key, ballot, floor: floorAbove(ballot) };
     default:
-      throw malformed('an unknown code of a request');
+      throw malformed('unknown request code');
   }
 }
 
 function readRound(reader: FieldReader): number {
   const round = readCount(reader);
-  if (round === 0 || round > ROUND_MAX) throw malformed('the round of a request or reply');
+  if (round === 0 || round > ROUND_MAX) throw malformed('the round of a request or reply is out of range');
   return round;
 }
 
@@ -338,7 +338,7 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
     case INACTIVE:
       return { kind: 'inactive', from, epoch, ballot, clock };
     default:
-      throw malformed('an unknown code of a reply');
+      throw malformed('unknown reply code');
   }
 }
 

@@ -62,8 +62,8 @@ export async function listenHttp(
   { port, host }: { readonly port: number; readonly host: string | undefined },
 ): Promise<void> {
   const refuse = (error: NodeJS.ErrnoException): never => {
-    const help = error.code === 'EADDRINUSE' ? 'another program has it: give another port' : error.message;
-    const text = `${what}: ${host ?? ''}:${port} cannot be listened on: ${help}`;
+    const help = error.code === 'EADDRINUSE' ? 'the port is already in use; choose another port' : error.message;
+    const text = `${what}: cannot listen on ${host ?? ''}:${port}: ${help}`;
     throw new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error });
   };
   // Without `exclusive`, the workers of node:cluster would share the port.

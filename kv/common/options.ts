@@ -35,7 +35,10 @@ export function findInvalidOption(options: unknown, rules: OptionRules): ReturnT
   if (typeof options !== 'object' || options === null) return invalid('options', 'options must be an object');
   for (const name in options) {
     if (!Object.hasOwn(rules, name))
-      return invalid(`options.${name}`, `there is no option ${name}; there are ${Object.keys(rules).join(', ')}`);
+      return invalid(
+        `options.${name}`,
+        `there is no option ${name}. The options are ${Object.keys(rules).join(', ')}.`,
+      );
     const rule = rules[name] as OptionRule;
     const value = (options as Readonly<Record<string, unknown>>)[name];
     if (value !== undefined && !rule[0](value)) return invalid(`options.${name}`, `${name} must be ${rule[1]}`);

@@ -36,7 +36,7 @@ export function createPrefix(prefix: unknown, path: string): Checked<Selector> {
   const key = encoded.value;
   const isMarked = headSize(key) > 0 && key.startsWith(MARK, headSize(key));
   if (isMarked || ![BINARY, SMALL_TUPLE, LARGE_TUPLE, LIST, NIL].includes(key.charAt(0)))
-    return invalid(path, 'a prefix is a string, or an array or tuple of the first elements');
+    return invalid(path, 'a prefix must be a string, or an array or tuple with the first elements of the keys');
   return { ok: true, value: { kind: 'prefix', prefix: key } };
 }
 

@@ -83,7 +83,7 @@ async function changeQuery<T = unknown, R = T | null>(
   try {
     return query(own);
   } catch (cause) {
-    throw new StoreError('query_failed', 'applied', 'the change is done, but its query threw', { cause });
+    throw new StoreError('query_failed', 'applied', 'the change was applied, but the query function threw', { cause });
   }
 }
 
@@ -111,7 +111,7 @@ export async function changeRegister(
   const read = writeOptions(of, options);
   const { bucket, guard } = read;
   if (typeof change !== 'function')
-    throw new StoreError('invalid_value', 'not-applied', `${of}: change must be a function of the present value`);
+    throw new StoreError('invalid_value', 'not-applied', `${of}: change must be a function of the current value`);
   // An async function is refused without calling it. Otherwise its body would keep running after the refusal.
   if (isAsyncFunction(change)) throw notAtOnce();
   const encoded = accepted(of, encodeKey(key));
@@ -246,6 +246,6 @@ export function missedTurn(bucket: string, { signal }: RegisterOptions): StoreEr
 }
 
 function crowded(bucket: string): StoreError {
-  const message = `bucket ${bucket}: other changes of the key came first until the time was up; nothing was written`;
+  const message = `bucket ${bucket}: timed out while competing with other changes of the key; nothing was written`;
   return new StoreError('timeout', 'not-applied', message);
 }

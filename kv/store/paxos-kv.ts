@@ -163,7 +163,7 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
   const at = runningScheduler() ?? (await refuseNoNode());
   const all = await collectKeys(at, options, timeoutMs);
   if (all === 'late') {
-    const text = `keys: bucket ${bucket} was not listed in ${timeoutMs} ms: give it more time, or use scan, unless health() says that it has no quorum`;
+    const text = `keys: listing bucket ${bucket} timed out after ${timeoutMs} ms. If health() reports a quorum, increase timeoutMs or use scan.`;
     throw new StoreError('timeout', 'not-applied', text);
   }
   if (all !== null || !isStrict(options)) return all ?? [];

@@ -59,7 +59,7 @@ const isHead: Shape = object({
   open: listOf(isCount),
   life: optional(isCount),
 });
-const NO_NEXT = 'cannot append: the highest version that there can be is announced, there is none after it';
+const NO_NEXT = 'Versions.append: the key has reached the highest possible version number';
 
 /** The highest version of a key that this thread knows to be written. */
 const known: ThreadCache<Written> = new ThreadCache(1000);
@@ -87,7 +87,7 @@ async function set<T>(key: unknown, ver: number, value: T, options: RegisterOpti
 /** @throws `invalid_value` */
 function encodedOf(of: string, value: unknown): string {
   if (value !== null && value !== undefined) return accepted(of, encodeValue(value));
-  const text = `${of}: ${String(value)} stands for a version that is not set`;
+  const text = `${of}: the value must not be ${String(value)}, which stands for a version that is not set`;
   throw new StoreError('invalid_value', 'not-applied', text, { details: { path: 'value' } });
 }
 
@@ -243,7 +243,7 @@ class VersionsOf {
   /** Validates the head, because any user of the bucket can write to its key. */
   #asHead(found: unknown): Head | null {
     if (found === null || isHead(found)) return found as Head | null;
-    const text = `Versions: something else was written to ${describeValue(tuple(VERSIONS, this.#key))}, where it is kept which versions there are`;
+    const text = `Versions: the internal key ${describeValue(tuple(VERSIONS, this.#key))}, which tracks the latest version, was overwritten with another value`;
     throw new StoreError('invalid_value', 'not-applied', text);
   }
 
@@ -288,7 +288,7 @@ function versionsOf(of: string, key: unknown, ver: number, options: RegisterOpti
   const { bucket, timeoutMs } = registerOptions(of, options);
   const encoded = accepted(of, encodeKey(key));
   if (!Number.isSafeInteger(ver) || ver < 0)
-    throw new StoreError('invalid_value', 'not-applied', `${of}: ver must be a whole number from 0`);
+    throw new StoreError('invalid_value', 'not-applied', `${of}: ver must be a non-negative integer`);
   return new VersionsOf(copyTerm(key), encoded, bucket, timeoutMs, options);
 }
 

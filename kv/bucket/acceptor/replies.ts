@@ -31,7 +31,7 @@ export class Replies {
     let hints = 0;
     const isFull = (): boolean => writer.position >= BYTES_MAX;
     const counting = (request: RegisterRequest): void => {
-      if (request.kind !== 'chosen' && ++count > REQUESTS_MAX) throw malformed('a batch of too many requests');
+      if (request.kind !== 'chosen' && ++count > REQUESTS_MAX) throw malformed('too many requests in a batch');
       if (request.kind === 'chosen' && ++hints > HINTS_MAX) return;
       take(request);
     };

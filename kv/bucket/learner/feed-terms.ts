@@ -77,7 +77,7 @@ export function readLearned(bytes: unknown, selects: Selects): Learned {
     count = all.length;
     for (const fed of all) {
       if (fed.kind === 'cell') {
-        if (!selects(fed.key)) throw malformed('a key that is not watched');
+        if (!selects(fed.key)) throw malformed('a watch feed contains a key that is not watched');
         assertHeld(fed.key, fed.cell);
       }
       list.push(fed);
@@ -94,7 +94,7 @@ function readFed(reader: FieldReader): Fed {
     const reason = REASONS[reader.u8()];
     if (reason !== undefined) return { kind: 'gap', reason };
   }
-  if (code !== CELL && code !== FORGOTTEN) throw malformed('what a learner feeds');
+  if (code !== CELL && code !== FORGOTTEN) throw malformed('invalid entry in a watch feed');
   const key = readText(reader);
   return { kind: 'cell', key, cell: code === CELL ? readCell(reader) : null };
 }

@@ -103,7 +103,10 @@ function isAsBefore(next: unknown, given: unknown, before: string | null): boole
 function checkNext(next: unknown): Applied {
   // This usually means that the function has no `return` statement.
   if (next === undefined)
-    return refuse('', 'the change gave undefined: return the new value, the given one to leave it, or null to end it');
+    return refuse(
+      '',
+      'the change function returned undefined; return the new value, the current value to keep it, or null to delete the key',
+    );
   if (next === null) return { kind: 'write', value: null };
   if (typeof (next as { then?: unknown }).then === 'function') {
     // The promise is discarded, so its rejection must not be reported as unhandled.
@@ -117,7 +120,7 @@ function checkNext(next: unknown): Applied {
 }
 
 export function notAtOnce(): StoreError {
-  return refuse('', 'the change gave a promise: it runs inside an agreement, and must answer at once').error;
+  return refuse('', 'the change function must be synchronous, but it is async or returned a promise').error;
 }
 
 function refuse(path: string, message: string): Applied & { readonly kind: 'refused' } {

@@ -59,9 +59,12 @@ export function readHolding(holding: HeldLock | undefined): Checked<Guard | null
   if (holding === undefined) return { ok: true, value: null };
   const path = 'options.holding';
   if (typeof holding !== 'object' || holding === null || !isCount(holding.token))
-    return invalid(path, 'holding must be the hold of a lock, from withLock or Paxtor.lock');
+    return invalid(path, 'holding must be the Hold of a lock, from withLock or Paxtor.lock');
   if (!holding.isExclusive)
-    return invalid(path, 'holding must be an exclusive lock: the holders of a shared one would shut each other out');
+    return invalid(
+      path,
+      'holding must be an exclusive lock, because the holders of a shared lock would fence each other',
+    );
   const lock = encodeKey(holding.key);
   return lock.ok ? { ok: true, value: { lock: lock.value, token: holding.token } } : invalid(path, lock.message);
 }
@@ -69,16 +72,17 @@ export function readHolding(holding: HeldLock | undefined): Checked<Guard | null
 /** Returns the `lock_lost` error if the lock is lost or released, and otherwise null. */
 export function lossOf(holding: HeldLock | undefined): StoreError | null {
   if (holding?.state !== 'lost' && holding?.state !== 'released') return null;
-  const text = `the lock of ${describeValue(holding.key)} is ${holding.state}, so nothing is written under it`;
+  const text = `the lock ${describeValue(holding.key)} was ${holding.state}, so nothing was written`;
   return new StoreError('lock_lost', 'not-applied', text, { cause: holding.signal.reason });
 }
 
 /** The error for a write with the token `given` that the fencing record `known` refuses. */
 export function fenced(known: Guard | undefined, given: Guard | null): StoreError {
-  const nameOf = (guard: Guard | null | undefined): string => (guard ? describeValue(decodeKey(guard.lock)) : 'nobody');
+  const nameOf = (guard: Guard | null | undefined): string =>
+    guard ? describeValue(decodeKey(guard.lock)) : '(unknown)';
   const text =
     known?.lock === given?.lock
-      ? `a later holder of the lock ${nameOf(known)} has written the key or fenced it, so this holder has lost the lock`
-      : `the key is guarded by the lock ${nameOf(known)}, not by ${nameOf(given)}: hold.fence(key) changes that`;
+      ? `the write was fenced: a later holder of the lock ${nameOf(known)} has already written or fenced the key`
+      : `the key is fenced by the lock ${nameOf(known)}, not by ${nameOf(given)}; call hold.fence(key) to take the key over`;
   return new StoreError('fenced', 'not-applied', text, { details: { token: known?.token, held: given?.token } });
 }

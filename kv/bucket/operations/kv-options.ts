@@ -144,7 +144,7 @@ const EVENTS_MAX_DEFAULT = 1000;
 export const DEFAULT_BUCKET = 'PaxosKV';
 
 const BUCKET: OptionRule = [isBucketName, "the name of a bucket, such as 'jobs'"];
-const LIMIT: OptionRule = [(limit) => isPositive(limit) && Math.floor(limit) === limit, 'a whole number from 1'];
+const LIMIT: OptionRule = [(limit) => isPositive(limit) && Math.floor(limit) === limit, 'a positive integer'];
 
 const WAIT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION };
 const STATUS_RULES: OptionRules = { bucket: BUCKET, ...WAIT_RULES };
@@ -226,7 +226,7 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
   const nodeName = isAtom(node) ? node.name : node;
   // A node with an invalid name would count as down, so the key would be deleted at once.
   if (nodeName !== undefined && !(isName(nodeName) && nodeName.includes('@')))
-    return invalid('options.node', 'node must be the whole name of a node, as n1@127.0.0.1, of at most 255 characters');
+    return invalid('options.node', 'node must be a full node name of at most 255 characters, such as n1@127.0.0.1');
   const until = readExpiry(options);
   if (!until.ok) return until;
   const otherKey = key === undefined ? null : encodeKey(key);
@@ -261,10 +261,10 @@ function readUntil(until: number): Checked<number> {
   if (until < presentEnv().systemTime() - TWO_YEARS_MS) {
     const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
     const hint =
-      until < TWO_YEARS_MS ? 'is it a duration, or is it in seconds?' : 'what has ended so long ago is not stored';
+      until < TWO_YEARS_MS ? 'is it a duration, or is it in seconds?' : 'it must not be more than two years ago';
     return invalid('options.until', `${UNTIL_RULE}; ${until} was ${year}: ${hint}`);
   }
-  if (until > LAST_DATE_MS) return invalid('options.until', `${UNTIL_RULE}; no date is as late as ${until}`);
+  if (until > LAST_DATE_MS) return invalid('options.until', `${UNTIL_RULE}; ${until} is beyond the range of Date`);
   return { ok: true, value: until };
 }
 

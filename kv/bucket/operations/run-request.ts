@@ -257,12 +257,16 @@ function runOn(
 }
 
 function restarting(bucket: string): StoreError {
-  const message = `bucket ${bucket}: its proposer on this node ended or stands still, and was not back in time; nothing was done`;
+  const message = `bucket ${bucket}: timed out while its proposer on this node was restarting or unresponsive; the operation had no effect`;
   return new StoreError('timeout', 'not-applied', message);
 }
 
 function noQuorumInTime(bucket: string): StoreError {
-  return new StoreError('timeout', 'not-applied', `bucket ${bucket}: no quorum in time; nothing was done`);
+  return new StoreError(
+    'timeout',
+    'not-applied',
+    `bucket ${bucket}: timed out waiting for a quorum; the operation had no effect`,
+  );
 }
 
 /** The results that wait for the next turn of the event loop. Later results queue behind them. */

@@ -58,10 +58,10 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
     }
     if (env.now() >= deadline) {
       const silent = isBucketHere(at, name)
-        ? 'it is being restarted here, or its thread stands still'
+        ? 'it is restarting on this node, or its thread is unresponsive'
         : `this node does not run bucket ${name}`;
-      const why = state === null ? silent : (state.waits ?? 'no quorum of its members answers');
-      throw new StoreError('timeout', 'not-applied', `bucket ${name} was not up in time: ${why}`);
+      const why = state === null ? silent : (state.waits ?? 'fewer than a quorum of its members answer');
+      throw new StoreError('timeout', 'not-applied', `timed out waiting for bucket ${name}: ${why}`);
     }
     await pause(env, pauseMs, signal);
     if (hasStopped(at)) throw stopped(name, 'not-applied');

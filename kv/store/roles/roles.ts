@@ -53,7 +53,7 @@ const ANSWERS: readonly string[] = ['promise', 'accepted', 'nack'];
  */
 export function startAcceptors(count: number): Acceptor[] {
   if (!Number.isInteger(count) || count < 1)
-    throw refused(`cannot start ${count} acceptors: give a whole number from 1`);
+    throw refused(`cannot start ${count} acceptors: the count must be a positive integer`);
   const members = Array.from({ length: count }, (_, i) => ({ name: `acceptor${i + 1}`, id: `${i + 1}` }));
   const config: Config = {
     cluster: 'roles',
@@ -222,7 +222,7 @@ function ask(acceptor: Acceptor, request: RegisterRequest): unknown {
   for (const effect of effects) {
     if (effect.kind === 'reply' && ANSWERS.includes(effect.message.kind)) return effect.message;
   }
-  throw refused('the acceptor did not answer: its ballot must be of ballotOf');
+  throw refused('the acceptor ignored the request; create the ballot with ballotOf');
 }
 
 /** The number of acceptors that were started together. */

@@ -70,7 +70,7 @@ function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket)).on('error', () => undefined);
     const answer = (frame: Uint8Array): void => {
-      if (socket.writableLength > FRAMING.frameBytesMax) throw new RangeError('the answers are not read');
+      if (socket.writableLength > FRAMING.frameBytesMax) throw new RangeError('the client is not reading its replies');
       const { what, key, ballot, value } = decodeTerm(frame) as Ask;
       const reply = what === 'prepare' ? prepare(acceptor, key, ballot) : accept(acceptor, key, ballot, value);
       socket.write(framed({ seats: seatsOf([acceptor]), reply }));

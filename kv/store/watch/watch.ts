@@ -53,7 +53,7 @@ export function watch<T = unknown>(
     throw new StoreError(
       'invalid_value',
       'not-applied',
-      'watch: takes no callback; write for await (const event of watch(key))',
+      'watch does not take a callback; use for await (const event of kv.watch(key))',
     );
   return new Watch<T>(what, options);
 }

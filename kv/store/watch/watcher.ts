@@ -152,7 +152,11 @@ export class Watcher {
     if (slice !== undefined) await slice;
     const { list, count, fault } = readLearned(bytes, selectsOf(this.#plan.selector));
     if (fault !== null) {
-      tellTrouble(this.#at, 'watch_error', `a watch has a gap, since ${feeder.name} fed it wrongly: ${fault}`);
+      tellTrouble(
+        this.#at,
+        'watch_error',
+        `a watch has a gap because ${feeder.name} sent it a malformed message: ${fault}`,
+      );
       gap = 'missed';
     }
     for (const fed of list) {

@@ -59,5 +59,7 @@ test('a watch that receives a malformed entry reports a gap and continues', () =
     await kvOf({ node }).set('key', 2);
     await eventually(() => seen.length === 3);
     assert.deepEqual(seen, [1, 'gap', 2]);
-    await eventually(() => cluster.log.some((line) => line.includes(`Learner of ${cluster.name(1)} fed it wrongly`)));
+    await eventually(() =>
+      cluster.log.some((line) => line.includes(`Learner of ${cluster.name(1)} sent it a malformed`)),
+    );
   }));

@@ -63,7 +63,7 @@ test('the error for a malformed Versions index names the index key', () =>
     await quorate.node.run(async () => {
       await kv.set(tuple(atom('$versions'), 'log'), { done: 1 });
       for (const use of [() => Versions.append('log', 1), () => Versions.latest('log')])
-        await assert.rejects(use, { message: /something else was written to .*\$versions/ });
+        await assert.rejects(use, { message: /\$versions.*was overwritten/ });
     });
   }));
 

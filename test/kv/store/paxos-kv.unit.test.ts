@@ -127,7 +127,10 @@ test('an invalid key, value or option returns invalid_value with its path, and n
   await refused('options.signal', PaxosKV.put(key, 1, { signal: 'now' as unknown as AbortSignal }));
   const yearsAgo = PaxosKV.put(key, 1, { until: PaxosKV.now() - 3 * 365 * 86_400_000 });
   await refused('options.until', yearsAgo);
-  assert.match(((await yearsAgo) as { message: string }).message, /was in 20\d\d: what has ended so long ago/);
+  assert.match(
+    ((await yearsAgo) as { message: string }).message,
+    /was in 20\d\d: it must not be more than two years ago/,
+  );
   const inSeconds = await PaxosKV.put(key, 1, { until: PaxosKV.now() / 1000 + 60 });
   assert.match((inSeconds as { message: string }).message, /was in 1970: is it a duration, or is it in seconds\?/);
   const { message } = (await PaxosKV.put(key, { users: [() => 1] })) as { message: string };
@@ -251,7 +254,10 @@ test('scan and keys return each of thousands of keys once, and support a prefix 
   assert.deepEqual(scanned.sort(), all.sort());
   assert.deepEqual((await PaxosKV.keys({ prefix })).sort(), all);
   assert.equal((await PaxosKV.keys({ prefix, limit: 7 })).length, 7);
-  assert.throws(() => PaxosKV.scan({ limit: 0 }), { code: 'invalid_value', message: /limit must be a whole number/ });
+  assert.throws(() => PaxosKV.scan({ limit: 0 }), {
+    code: 'invalid_value',
+    message: /limit must be a positive integer/,
+  });
   const controller = new AbortController();
   await assert.rejects(
     async () => {

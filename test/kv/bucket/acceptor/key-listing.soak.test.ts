@@ -160,7 +160,7 @@ for (const [fault, wrong] of Object.entries(WRONG_PARTS))
         return to[1] === atom('n3@127.0.0.1') ? wrong : answer;
       });
       assert.deepEqual(await n1.run(() => PaxosKV.keys({ prefix: 'k' })), ['k']);
-      await cluster.until(() => cluster.story.join().includes('the keys of n3@127.0.0.1 are left out'));
+      await cluster.until(() => cluster.story.join().includes('malformed key listing from n3@127.0.0.1'));
     }));
 
 test('a listing does not omit a readable key whose delete only one member has accepted', () =>

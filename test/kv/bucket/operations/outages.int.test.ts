@@ -73,7 +73,7 @@ test('timeouts and abort signals work while the proposer on another thread is un
     const signal = AbortSignal.timeout(50);
     const all = Promise.all([
       PaxosKV.put('k', 1, { timeoutMs: 50 }).then((result) => assert.equal(!result.ok && result.error, 'unknown')),
-      assert.rejects(waitForBucket('PaxosKV', { timeoutMs: 50 }), /stands still/),
+      assert.rejects(waitForBucket('PaxosKV', { timeoutMs: 50 }), /unresponsive/),
       assert.rejects(waitForBucket('PaxosKV', { signal }), { code: 'aborted' }),
       assert.rejects(PaxosKV.scan({ signal }).next(), { code: 'aborted' }),
     ]);

@@ -92,7 +92,7 @@ test('a steady stream of reads recovers after a burst that timed out', () =>
 test('an oversized key or value is refused before it is fully encoded', (t) => {
   const get = t.mock.fn();
   const sparse = Object.defineProperty([], 5e6, { get, enumerable: true });
-  for (const encode of [encodeKey, encodeValue]) assert.match(JSON.stringify(encode(sparse)), /at most 1048576/);
+  for (const encode of [encodeKey, encodeValue]) assert.match(JSON.stringify(encode(sparse)), /the limit is 1048576/);
   assert.equal(get.mock.callCount(), 0);
 });
 
