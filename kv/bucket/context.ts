@@ -44,8 +44,8 @@ export interface LocalProposer {
 export interface LocalLearner {
   readonly isWatched: boolean;
   isSelected(key: Key): boolean;
-  offered(message: RegisterRequest): void;
-  learned(key: Key, cell: Cell): void;
+  onProposed(message: RegisterRequest): void;
+  onChosen(key: Key, cell: Cell): void;
   forgotten(key: Key): void;
   gap(why: 'restarted'): void;
 }

@@ -157,7 +157,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (this.#storage.isOverloaded && (message.kind === 'prepare' || message.kind === 'accept'))
       return this.noteDropped();
     const { learner } = this.#shared;
-    if (learner?.isWatched === true) learner.offered(message);
+    if (learner?.isWatched === true) learner.onProposed(message);
     if (message.kind === 'prepare') this.#lifetimes.onPrepare(message.key);
     try {
       stepAcceptor(this.core, message, this.#effects);
@@ -184,7 +184,7 @@ export class AcceptorEngine implements LocalAcceptor {
           break;
         case 'learned':
           this.#storage.record(this.#table, { kind: 'chosen', key: effect.key, acceptedAt: effect.acceptedAt });
-          this.#shared.learner?.learned(effect.key, effect.cell);
+          this.#shared.learner?.onChosen(effect.key, effect.cell);
           this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'purged':

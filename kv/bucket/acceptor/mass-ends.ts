@@ -13,9 +13,9 @@ import type { Ballot, Bind, Key } from '../../paxos/messages.ts';
 import type { BoundKeys } from './bound-keys.ts';
 
 /** The smallest number of keys for which observations are deferred. */
-const MASS = 1000;
+const DEFERRED_KEYS_MIN = 1000;
 /** The work budget per timer tick. Each visited key costs `VISIT_BYTES` plus the size of its key or unpacked entry. */
-const LOOKED_BYTES_MAX = 128 * 1024;
+const TICK_BYTES_MAX = 128 * 1024;
 const LOOK_BYTES = 32;
 const PAUSE_MS = 1;
 
@@ -51,7 +51,7 @@ export class MassEnds {
    * are few or an earlier set of the same owner is still pending.
    */
   take(cause: string, keys: BoundKeys): boolean {
-    if (keys.size < MASS || this.#masses.has(cause)) return false;
+    if (keys.size < DEFERRED_KEYS_MIN || this.#masses.has(cause)) return false;
     this.#masses.set(cause, { keys, walk: this.#walk(keys) });
     // The delay gives the other members time to observe the end too.
     this.#timer ??= this.#env.setTimer(ERASE_RANK_MS, this.#onTime, true);
@@ -113,7 +113,7 @@ export class MassEnds {
   }
 
   readonly #onTime = (): void => {
-    for (let bytes = 0; bytes < LOOKED_BYTES_MAX && this.#eraser.hasRoom;) {
+    for (let bytes = 0; bytes < TICK_BYTES_MAX && this.#eraser.hasRoom;) {
       const first = this.#masses.entries().next();
       if (first.done === true) break;
       const [cause, { keys, walk }] = first.value;

@@ -166,12 +166,12 @@ export class Learned {
   }
 
   /** Keeps the cell of a request to the acceptor. The cell may be chosen even if this acceptor refuses it. */
-  offered(message: RegisterRequest): void {
+  onProposed(message: RegisterRequest): void {
     if (message.kind === 'accept') this.#keep(message.key, message.cell);
     else if (message.kind === 'prepare' && message.fast !== null) this.#keep(message.key, message.fast);
   }
 
-  learned(key: Key, cell: Cell): void {
+  onChosen(key: Key, cell: Cell): void {
     if (this.#feeds.size === 0) return;
     const feeds = this.#feedsOf(key);
     if (feeds.length === 0) return;

@@ -121,15 +121,15 @@ export class Subscription {
    * Checks the learner that feeds the watch. It is `lost` if it no longer learns what is chosen and should be replaced,
    * and `busy` if it has undelivered events that a poll would overtake.
    */
-  async ask(): Promise<'calm' | 'busy' | 'lost'> {
-    if (this.feeder === null) return 'calm';
+  async ask(): Promise<'idle' | 'busy' | 'lost'> {
+    if (this.feeder === null) return 'idle';
     const { to, name } = this.feeder;
     const askedAtMs = this.#at.env.now();
     const feeding = await this.#feedingOf(to);
     if (feeding === null && (this.#fedAtMs.get(name) ?? -Infinity) > askedAtMs) return 'busy';
     // Each new subscription reports a gap, so a watch without a voting source keeps it until some member votes.
     if (feeding?.isActive !== true && (!this.isAlone || (await this.#activeMember()) !== null)) return 'lost';
-    return feeding?.hasMore === true ? 'busy' : 'calm';
+    return feeding?.hasMore === true ? 'busy' : 'idle';
   }
 
   /** The other connected members, starting at a random one. */

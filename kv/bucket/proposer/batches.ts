@@ -72,7 +72,7 @@ export class Batches {
    * Whether a batch of replies comes from a member that was asked. Only that member knows its nonce, and it may reply
    * only under its own index. In another epoch it may have another index, or none.
    */
-  isAsked({ ticket, place, epoch }: ReplyBatch): boolean {
+  isFromRecipient({ ticket, place, epoch }: ReplyBatch): boolean {
     const asked = this.#members.find((member) => member.ticket === ticket);
     return asked !== undefined && (place === asked.place || place < 0 || epoch !== this.#epoch);
   }

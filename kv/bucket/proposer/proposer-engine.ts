@@ -120,7 +120,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   onReplies(batch: ReplyBatch): void {
-    if (this.batches?.isAsked(batch) !== true) return;
+    if (this.batches?.isFromRecipient(batch) !== true) return;
     const now = this.#look();
     stepClock(this.core, batch.clock);
     const take = (reply: RegisterReply): void => {

@@ -203,6 +203,6 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
 
   #onLearned(key: Key, stored: StoredCell): void {
     this.#expiry.followWatched(key, stored);
-    this.#shared.learner?.learned(key, stored.cell);
+    this.#shared.learner?.onChosen(key, stored.cell);
   }
 }

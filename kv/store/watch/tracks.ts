@@ -21,14 +21,14 @@ interface Track {
   last: Ballot;
   isLive: boolean;
   /** A gap was reported, so the next cell needs no further gap. */
-  isOpen: boolean;
+  isAfterGap: boolean;
   /** A read has found the key purged, while the feed may still deliver its older changes. */
   isReadAhead?: boolean;
   /** The last change that the feed delivered. */
   fed?: Ballot;
 }
 
-const UNTRACKED: Track = { last: ZERO, isLive: false, isOpen: false };
+const UNTRACKED: Track = { last: ZERO, isLive: false, isAfterGap: false };
 const ERASED: Told = { kind: 'erased' };
 
 /**
@@ -51,10 +51,10 @@ export class Tracks {
 
   /** Handles the initial read of a key. It reports the current value, without a gap. */
   first(key: Key, cell: Cell | null): Told[] {
-    const track = this.#tracks.get(key);
-    if (track !== undefined) return this.take(key, cell);
+    const state = this.#tracks.get(key);
+    if (state !== undefined) return this.take(key, cell);
     const isLive = cell !== null && cell.live;
-    this.#tracks.set(key, { last: newestChange(cell), isLive, isOpen: false });
+    this.#tracks.set(key, { last: newestChange(cell), isLive, isAfterGap: false });
     return isLive ? [{ kind: 'value', cell }] : [];
   }
 
@@ -62,24 +62,24 @@ export class Tracks {
    * Handles a cell from the feed, or null if the key was purged. A cell that is not newer than the last one is ignored.
    */
   take(key: Key, cell: Cell | null): Told[] {
-    const track = this.#trackOf(key);
-    if (cell === null) return this.#takeNothing(track);
+    const state = this.#trackOf(key);
+    if (cell === null) return this.#takeNothing(state);
     const newest = newestChange(cell);
-    if (!isLower(track.last, newest)) {
-      track.isOpen = false;
+    if (!isLower(state.last, newest)) {
+      state.isAfterGap = false;
       return [];
     }
-    if (track.isReadAhead === true && isOfEndedLife(track, cell)) {
-      track.last = newest;
+    if (state.isReadAhead === true && isOfEndedLife(state, cell)) {
+      state.last = newest;
       return [];
     }
     const told: Told[] = [];
-    if (!track.isOpen && isMissing(track, cell)) told.push({ kind: 'gap', reason: 'missed' });
+    if (!state.isAfterGap && hasMissedChange(state, cell)) told.push({ kind: 'gap', reason: 'missed' });
     if (cell.live) told.push({ kind: 'value', cell });
-    else if (track.isLive || told.length > 0) told.push(ERASED);
-    track.last = newest;
-    track.isLive = cell.live;
-    track.isOpen = track.isReadAhead = false;
+    else if (state.isLive || told.length > 0) told.push(ERASED);
+    state.last = newest;
+    state.isLive = cell.live;
+    state.isAfterGap = state.isReadAhead = false;
     return told;
   }
 
@@ -88,23 +88,23 @@ export class Tracks {
    * means that the bucket has restarted empty.
    */
   read(key: Key, cell: Cell | null): Told[] {
-    const track = this.#trackOf(key);
-    track.isReadAhead = cell === null;
-    if (cell === null || !(isLower(newestChange(cell), track.last) || isOfEndedLife(track, cell)))
+    const state = this.#trackOf(key);
+    state.isReadAhead = cell === null;
+    if (cell === null || !(isLower(newestChange(cell), state.last) || isOfEndedLife(state, cell)))
       return this.take(key, cell);
-    const told = this.#takeNothing(track);
-    track.last = ZERO;
+    const told = this.#takeNothing(state);
+    state.last = ZERO;
     return [...told, ...this.take(key, cell)];
   }
 
   /** Records that a gap was reported for all keys. */
   open(): void {
-    for (const track of this.#tracks.values()) track.isOpen = true;
+    for (const state of this.#tracks.values()) state.isAfterGap = true;
   }
 
   /** Records that all keys were polled after a gap. Any change that is missed from now on is a new gap. */
   close(): void {
-    for (const track of this.#tracks.values()) track.isOpen = false;
+    for (const state of this.#tracks.values()) state.isAfterGap = false;
   }
 
   /**
@@ -119,13 +119,13 @@ export class Tracks {
     const before = this.#untold;
     this.#untold = new KeyMap();
     for (const [key, cell] of cells) {
-      const [track, newest, seen] = [this.#tracks.get(key), newestChange(cell), before.get(key)];
-      if (track === undefined && !cell.live) {
+      const [state, newest, seen] = [this.#tracks.get(key), newestChange(cell), before.get(key)];
+      if (state === undefined && !cell.live) {
         const isAgain = seen !== undefined && sameBallot(seen.newest, newest);
         const isExcused = !isCalm || isZero(newest) || (isAgain && seen.isExcused);
         this.#untold.set(key, { newest, isExcused });
         if (isAgain && !isExcused) keys.push(key);
-      } else if (track?.isLive !== cell.live || !sameBallot(track.last, newest)) keys.push(key);
+      } else if (state?.isLive !== cell.live || !sameBallot(state.last, newest)) keys.push(key);
     }
     const isPruned = isCalm || this.#tracks.size > cells.size + LEFT_OVER_MAX;
     for (const [key, { isLive }] of this.#tracks) {
@@ -138,8 +138,8 @@ export class Tracks {
 
   /** Whether reporting this cell next would skip changes. */
   skips(key: Key, cell: Cell | null): boolean {
-    const track = this.#tracks.get(key) ?? UNTRACKED;
-    return cell === null ? track.isLive : isLower(track.last, newestChange(cell)) && isMissing(track, cell);
+    const state = this.#tracks.get(key) ?? UNTRACKED;
+    return cell === null ? state.isLive : isLower(state.last, newestChange(cell)) && hasMissedChange(state, cell);
   }
 
   /**
@@ -147,9 +147,9 @@ export class Tracks {
    * feed has yet to deliver changes that a read has already reported.
    */
   tidyAfterFed(key: Key, cell: Cell | null): void {
-    const track = this.#trackOf(key);
-    if (cell !== null) track.fed = newestChange(cell);
-    else if (!track.isLive && !isLower(track.fed ?? ZERO, track.last)) this.#tracks.delete(key);
+    const state = this.#trackOf(key);
+    if (cell !== null) state.fed = newestChange(cell);
+    else if (!state.isLive && !isLower(state.fed ?? ZERO, state.last)) this.#tracks.delete(key);
   }
 
   #trackOf(key: Key): Track {
@@ -161,26 +161,26 @@ export class Tracks {
   }
 
   /** Handles a purged key. It causes no event if its deletion was already reported. */
-  #takeNothing(track: Track): Told[] {
+  #takeNothing(state: Track): Told[] {
     const told: Told[] = [];
-    if (track.isLive && !track.isOpen) told.push({ kind: 'gap', reason: 'forgotten' });
-    if (track.isLive) told.push(ERASED);
-    track.isLive = false;
-    track.isOpen = false;
+    if (state.isLive && !state.isAfterGap) told.push({ kind: 'gap', reason: 'forgotten' });
+    if (state.isLive) told.push(ERASED);
+    state.isLive = false;
+    state.isAfterGap = false;
     return told;
   }
 }
 
 /** Whether the cell belongs to an incarnation of the key whose deletion was already reported. */
-function isOfEndedLife(track: Track, cell: Cell): boolean {
-  return cell.live && !track.isLive && !isLower(track.last, cell.created);
+function isOfEndedLife(state: Track, cell: Cell): boolean {
+  return cell.live && !state.isLive && !isLower(state.last, cell.created);
 }
 
 /** Whether there was a change between the last reported one and this cell. */
-function isMissing(track: Track, cell: Cell): boolean {
+function hasMissedChange(state: Track, cell: Cell): boolean {
   const before = historyOf(cell)[1];
-  if (before !== undefined) return !sameBallot(before, track.last);
+  if (before !== undefined) return !sameBallot(before, state.last);
   // The cell has no predecessor, so the key was absent or purged before it. A watch that still has the key as live has
   // missed the deletion. A tombstone without a predecessor implies a missed value, unless a fence created it.
-  return track.isLive || !isZero(cell.historyCut) || (!cell.live && cell.guard === undefined);
+  return state.isLive || !isZero(cell.historyCut) || (!cell.live && cell.guard === undefined);
 }

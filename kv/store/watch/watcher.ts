@@ -55,7 +55,7 @@ export type WatchEvent<T = unknown> =
   | { readonly kind: 'gap'; readonly reason: GapReason; readonly key?: unknown };
 
 /** The reason for a poll: the start of the watch, a gap, or the periodic timer. */
-type Why = 'first' | 'gap' | 'calm';
+type Why = 'first' | 'gap' | 'periodic';
 
 const asCell = plain((outcome) => (outcome.kind === 'ok' ? outcome.cell : null));
 
@@ -93,7 +93,7 @@ export class Watcher {
   async run(): Promise<void> {
     await this.#subscribe();
     try {
-      await this.#look('first');
+      await this.#poll('first');
       for (;;) {
         await this.#follow();
         await this.#subscribe();
@@ -122,7 +122,7 @@ export class Watcher {
         const feeds = await this.#subscription.ask();
         if (feeds === 'lost') return;
         putOff = feeds === 'busy' && putOff < PUT_OFF_MAX ? putOff + 1 : 0;
-        if (putOff === 0 && !(await this.#isUnchanged())) await this.#look('calm');
+        if (putOff === 0 && !(await this.#isUnchanged())) await this.#poll('periodic');
         lookAtMs = this.#nextLookMs();
         againAtMs = env.now() + OVERTAKEN_MS;
       } else if (this.#subscription.feeder?.isEnd(message) === true) return;
@@ -182,7 +182,7 @@ export class Watcher {
     const key = selector.kind === 'key' ? { key: decodeKey(selector.key) } : {};
     await this.#queue.push({ kind: 'gap', reason, ...key });
     this.#tracks.open();
-    await this.#look('gap');
+    await this.#poll('gap');
     this.#tracks.close();
   }
 
@@ -198,12 +198,12 @@ export class Watcher {
   }
 
   /** Reads the current state and reports whatever differs from the events so far. */
-  async #look(why: Why): Promise<void> {
+  async #poll(why: Why): Promise<void> {
     const { selector } = this.#plan;
     const { env } = this.#at;
     const startedMs = env.now();
     await this.#lookAt(
-      selector.kind === 'key' ? [selector.key] : await this.#news(selector.prefix, why === 'calm'),
+      selector.kind === 'key' ? [selector.key] : await this.#news(selector.prefix, why === 'periodic'),
       why,
     );
     const least = this.#subscription.isAlone ? LOOK_ALONE_MS : LOOK_MS;
@@ -221,7 +221,7 @@ export class Watcher {
         const slice = awaitSlice(this.#at);
         if (slice !== undefined) await slice;
         this.#overtaken.delete(key);
-        if (why === 'calm' && !this.#subscription.isAlone && this.#tracks.skips(key, cell))
+        if (why === 'periodic' && !this.#subscription.isAlone && this.#tracks.skips(key, cell))
           this.#overtaken.set(key, true);
         else await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
       }
@@ -270,9 +270,9 @@ export class Watcher {
   }
 }
 
-function eventOf(key: unknown, told: Told): WatchEvent {
-  if (told.kind !== 'value') return { ...told, key };
-  return { kind: 'value', key, value: decodeValue(told.cell.value), token: versionOf(told.cell) };
+function eventOf(key: unknown, event: Told): WatchEvent {
+  if (event.kind !== 'value') return { ...event, key };
+  return { kind: 'value', key, value: decodeValue(event.cell.value), token: versionOf(event.cell) };
 }
 
 /** Converts the error that ended a watcher to the error for its reader. Returns null for a normal end. */

@@ -138,7 +138,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ),
   control('anybody-answers', 'only a member that was asked can answer a proposer', 'forging', 20, [
     'bucket/proposer/proposer-engine',
-    'this.batches?.isAsked(batch) !== true',
+    'this.batches?.isFromRecipient(batch) !== true',
     'false',
   ]),
   control('disputes-stand', 'a listing reads a key on which the members differ', 'onlookers', 1000, [
@@ -148,12 +148,12 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('gaps-hidden', 'a watch reports a gap where it has missed a change', 'onlookers', 60, [
     'store/watch/tracks',
-    '!track.isOpen && isMissing(track, cell)',
+    '!state.isAfterGap && hasMissedChange(state, cell)',
     'false',
   ]),
   control('watches-never-poll', 'a watch polls for the changes that it was not sent', 'onlookers', 60, [
     'store/watch/watcher',
-    "await this.#look('calm');",
+    "await this.#poll('periodic');",
     '',
   ]),
   ...LOCK_CONTROLS,

@@ -17,7 +17,7 @@ const LARGE = 'x'.repeat(1e6);
 
 function learn(learned: Learned, round: number, value: string = LARGE): void {
   const history: Cell['history'] = [{ epoch: 1, round, proposer: 1 }];
-  learned.learned('k', { live: true, value, history } as Cell);
+  learned.onChosen('k', { live: true, value, history } as Cell);
 }
 
 test('a large value is sent to a few watchers per event loop turn, and not to a watcher that was removed', async () => {
@@ -76,7 +76,7 @@ test('polling does not read an unchanged large value again, but finds a change t
     const { mock } = t.mock.method(Batches.prototype, 'add');
     await cluster.advance(20_000);
     assert.equal(mock.callCount(), 0);
-    t.mock.method(Learned.prototype, 'learned', () => undefined);
+    t.mock.method(Learned.prototype, 'onChosen', () => undefined);
     await cluster.node('n1').run(() => kv.set('k', 'small'));
     await cluster.advance(7000);
     assert.deepEqual(told, [1e6, 5]);
@@ -110,7 +110,7 @@ test('a learner retains only some of the large values of puts that were not chos
   const offer = (key: string, value: string = LARGE): WeakRef<Cell> => {
     const fast = { value } as Cell;
     learned.add(new Feed({ kind: 'key', key }, 1, () => undefined));
-    learned.offered({ kind: 'prepare', key, fast } as RegisterRequest);
+    learned.onProposed({ kind: 'prepare', key, fast } as RegisterRequest);
     return new WeakRef(fast);
   };
   const small = offer('small', '');

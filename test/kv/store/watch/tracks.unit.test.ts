@@ -113,12 +113,12 @@ describe('a learner', () => {
     const learned = new Learned(realEnv);
     const lists = fed(learned);
     const stranger = makeCell(live('never chosen'), cells[0], { epoch: 1, round: 2, proposer: 9 });
-    learned.learned('k', cells[0]);
-    learned.offered(accept(stranger, 2));
-    learned.offered(accept(cells[1], 2));
-    learned.offered(accept(cells[3], 4));
-    learned.learned('k', cells[3]);
-    learned.learned('k', cells[3]);
+    learned.onChosen('k', cells[0]);
+    learned.onProposed(accept(stranger, 2));
+    learned.onProposed(accept(cells[1], 2));
+    learned.onProposed(accept(cells[3], 4));
+    learned.onChosen('k', cells[3]);
+    learned.onChosen('k', cells[3]);
     learned.forgotten('k');
     await turn();
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1], 'k', cells[3], 'k', null]]);
@@ -130,8 +130,8 @@ describe('a learner', () => {
       all.push(makeCell(live(round), all.at(-1) ?? null, { ...ballot(round), proposer: Math.min(round, 20) }));
     const learned = new Learned(realEnv);
     const lists = fed(learned);
-    for (const [i, cell] of all.slice(20).entries()) learned.offered(accept(cell, 21 + i));
-    learned.learned('k', all[23] as Cell);
+    for (const [i, cell] of all.slice(20).entries()) learned.onProposed(accept(cell, 21 + i));
+    learned.onChosen('k', all[23] as Cell);
     await turn();
     assert.deepEqual(lists, [all.slice(20).flatMap((cell) => ['k', cell])]);
   });
@@ -142,7 +142,7 @@ describe('a learner', () => {
     const used = [t.mock.method(other, 'selects'), t.mock.method(other, 'flush')];
     learned.add(other);
     const lists = fed(learned);
-    learned.learned('k', cells[0]);
+    learned.onChosen('k', cells[0]);
     await turn();
     assert.deepEqual([lists.length, ...used.map(({ mock }) => mock.callCount())], [1, 0, 0]);
   });
@@ -152,7 +152,7 @@ describe('a learner', () => {
     const lists: unknown[][] = [];
     const feed = new Feed({ kind: 'key', key: 'k' }, 2, (list) => lists.push(list.flatMap(flat)));
     learned.add(feed);
-    for (const cell of cells) learned.learned('k', cell);
+    for (const cell of cells) learned.onChosen('k', cell);
     await turn();
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1]]]);
     learned.flushSoon(feed).taken(2);
