@@ -243,7 +243,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
   // A purge needs all members (6.1). Otherwise a member that missed the tombstone would bring the old value back.
   if (operation.phase === 'collecting' && countBits(operation.accepted) === config.members.length) {
     leave(proposer, operation);
-    out.push({ kind: 'hint', message: { kind: 'purge', epoch: config.epoch, key, ballot: b, floor: floorAbove(b) } });
+    out.push({ kind: 'hint', message: { kind: 'purge', epoch: b.epoch, key, ballot: b, floor: floorAbove(b) } });
   }
 }
 
